@@ -20,6 +20,7 @@ var modelFacts = members.Facts{Cluster: "prod", ClusterID: members.ClusterID{1, 
 type clockwork struct {
 	raftModel
 	rng     *rand.Rand
+	size    int // voters; the other nodes are standbys
 	now     time.Duration
 	cmds    []members.Command // entry.cmd-1 is an index
 	nodes   [maxModel]cog
@@ -39,11 +40,15 @@ type cog struct {
 	applied  int           // entries of the log that are
 }
 
-const settleTime = 40 * time.Second
+const (
+	failoverTime = 10 * time.Second
+	settleTime   = 40 * time.Second
+)
 
 func newClockwork(seed uint64) *clockwork {
 	c := &clockwork{rng: rand.New(rand.NewPCG(7, seed))}
 	c.n = 5
+	c.size = []int{5, 3}[seed%2]
 	c.base.V = 1
 	c.cmds = []members.Command{{Op: members.OpFound, Facts: modelFacts}}
 	for i := range c.n {
@@ -140,7 +145,7 @@ func (c *clockwork) spread(l int) {
 
 func (c *clockwork) leaderView(l int) LeaderView {
 	d, n := &c.node[l], &c.nodes[l]
-	o := LeaderView{Self: members.Process{ID: modelIDs[l], Intent: n.depart.Intent, Nonce: n.nonce, Ordinal: l, Addr: "n:1"}, Term: uint64(d.term), LastIndex: uint64(len(d.log)), Ready: c.ready(l), Size: 5, ReplaceAfter: settleTime}
+	o := LeaderView{Self: members.Process{ID: modelIDs[l], Intent: n.depart.Intent, Nonce: n.nonce, Ordinal: l, Addr: "n:1"}, Term: uint64(d.term), LastIndex: uint64(len(d.log)), Ready: c.ready(l), Size: c.size, ReplaceAfter: settleTime, FailoverAfter: failoverTime}
 	before := c.base
 	for k, e := range d.log {
 		if e.V != before.V || e.N != before.N {
@@ -271,12 +276,12 @@ func (c *clockwork) fault() {
 	}
 }
 
-// Faults for two minutes, then none: within four minutes there are five voters and no marks, and
+// Faults for two minutes, then none: within four minutes the lowest nodes vote, no marks are left, and
 // nothing changes any more.
 func TestClockwork_Slow(t *testing.T) {
 	until := time.Now().Add(modelTime(t))
 	runs, asked := uint64(0), map[string]int{}
-	for ; runs < 20 || time.Now().Before(until); runs++ {
+	for ; runs < 40 || time.Now().Before(until); runs++ {
 		c := newClockwork(runs)
 		c.asked = asked
 		if what := guarded(c.story); what != "" {
@@ -284,7 +289,7 @@ func TestClockwork_Slow(t *testing.T) {
 		}
 	}
 	t.Log(runs, "stories, rules ", asked)
-	for _, rule := range []string{"0", "1", "2a", "2b", "3b", "3c", "4a", "4d", "7", "9b", "-"} {
+	for _, rule := range []string{"0", "1", "2a", "2b", "3b", "3c", "4a", "4d", "5", "7", "8", "9b", "-"} {
 		if asked[rule] == 0 {
 			t.Errorf("no story has come to rule %s", rule)
 		}
@@ -317,7 +322,7 @@ func (c *clockwork) story() string {
 	}
 	r := c.apply(l).Rows()
 	switch {
-	case c.last(l).V != 1<<c.n-1 || c.changes > 0:
+	case c.last(l).V != 1<<c.size-1 || c.changes > 0:
 		return fmt.Sprintf("voters %05b, %d changes in the last minute", c.last(l).V, c.changes)
 	case len(r.Marks)+len(r.Grants)+len(r.Refused) > 0:
 		return fmt.Sprintf("marks %v, grants %v, refusals %v are left", r.Marks, r.Grants, r.Refused)

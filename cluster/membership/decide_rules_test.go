@@ -18,6 +18,7 @@ func someView(rng *rand.Rand) View {
 		n.Returned, n.Steady, n.Seasoned, n.Stuck = n.Contact && seldom(), often(), often(), seldom()
 		n.Lost, n.Doubtful = !n.Contact && !often(), n.Contact && seldom()
 		n.Recovery = seldom()
+		n.Absent = i > 0 && !n.Contact && often()
 		v.Nodes = append(v.Nodes, n)
 	}
 	me := &v.Nodes[0]
@@ -67,6 +68,8 @@ func breaks(v View, s Step) string {
 		return "grants a node that does not wait for it"
 	case s.Rule == "4a" && s.Kind == Grant && sc.count(func(n *Node) bool { return isVoter(n) && stays(n) && !n.Doubtful }) < majority(sc.voters):
 		return "releases a voter before the remaining quorum has answered"
+	case s.Rule == "5" && s.Kind == Demote && !n.Lost && !n.Granted && (!n.Absent || s.Successor == ""):
+		return "takes the vote of a silent node too early, or without a successor"
 	case s.Kind == Rest && even(sc):
 		return "rests at an even number"
 	}

@@ -72,6 +72,10 @@ func (s *stage) word(n *Node, w string) error {
 		n.Contact, n.Steady = false, false
 	case "stalled":
 		n.Contact, n.Steady, n.Stalled = false, false, true
+	case "absent":
+		n.Contact = false
+		n.Steady = false
+		n.Absent = true
 	case "lost":
 		n.Contact, n.Steady, n.Lost = false, false, true
 	case "recovery":

@@ -61,7 +61,8 @@ func (w *world) sees(l, i int, table entry, n *Node) {
 	for j := i + 1; j < w.n; j++ {
 		n.Superseded = n.Superseded || !w.proc[j].unused && w.proc[j].machine == p.machine && w.node[j].up && w.conn(j, l) && !d.up
 	}
-	n.Lost = !n.Contact && (p.lost || n.Superseded)
+	n.Absent = !n.Contact && p.absent && !has(w.released, l) && !w.mutant.noFailover
+	n.Lost = !n.Contact && (p.lost || n.Superseded || n.Absent && w.mutant.absentIsLost)
 }
 
 // perform does a step; it says whether anything changed.
@@ -118,6 +119,9 @@ func (w *world) configure(l, i int, s Step) bool {
 		return false
 	}
 	e, b := w.last(l), bit(i)
+	if s.Kind == Demote && s.Successor != "" && w.proc[i].absent {
+		w.history |= failedOver
+	}
 	w.noShuffle(l, s)
 	switch s.Kind {
 	case AddNonvoter:
@@ -140,10 +144,10 @@ func (w *world) configure(l, i int, s Step) bool {
 }
 
 // noShuffle is R6: with nothing but crashes, partitions and misjudgement, a full set of voters does
-// not change.
+// not change, unless a successor replaces an absent voter.
 func (w *world) noShuffle(l int, s Step) {
 	V := w.last(l).V
-	if w.history&(intended|longSince) == 0 && w.recovery == 0 && size(V) == w.size && (s.Kind == Demote || s.Kind == Promote && s.Rule != "8") {
+	if w.history&(intended|longSince|failedOver) == 0 && w.recovery == 0 && size(V) == w.size && (s.Kind == Demote || s.Kind == Promote && s.Rule != "8") {
 		panic(broken{fmt.Sprintf("R6: full voters changed without intent or settle: %v", s)})
 	}
 }

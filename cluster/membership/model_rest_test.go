@@ -47,6 +47,7 @@ func (w *world) detect() (changed bool) {
 		if h := w.heard(i); h != w.proc[i].seen {
 			w.proc[i].seen, changed = h, true
 		}
+		w.proc[i].absent = w.proc[i].absent && !w.proc[i].seen
 		w.proc[i].lost = w.proc[i].lost && !w.proc[i].seen
 		if d := &w.node[i]; d.up && d.lead && w.reach(i) < majority(size(w.last(i).V)) {
 			d.lead, changed = false, true
@@ -92,7 +93,7 @@ func (w *world) conf() (c [2]uint8) {
 func (w *world) check(rng *rand.Rand) string {
 	w = w.clone()
 	w.left = budgets{}
-	for _, phase := range []func(*world, *rand.Rand) string{(*world).oneCluster, (*world).alone, (*world).resumesAlone, (*world).whole8, (*world).longAfter} {
+	for _, phase := range []func(*world, *rand.Rand) string{(*world).oneCluster, (*world).alone, (*world).failsOver, (*world).resumesAlone, (*world).whole8, (*world).longAfter} {
 		if what := phase(w, rng); what != "" {
 			return what
 		}
@@ -113,6 +114,42 @@ func (w *world) alone(rng *rand.Rand) string {
 		return "R9: of every configuration in force a majority is up and connected, and none leads"
 	case l < 0 && w.history&(crashed|allGoing) == 0 && w.somebodyUp():
 		return "R7: SIGTERM and starts only, a node is up, none serves"
+	}
+	return ""
+}
+
+// failsOver lets failover_after pass in a copy of a world at rest. Running nodes must then have taken the
+// votes of silent ones, and no vote may be dropped.
+func (w *world) failsOver(rng *rand.Rand) string {
+	l := w.leader()
+	if l < 0 || has(w.released, l) || w.reach(l) == size(w.last(l).V) {
+		return ""
+	}
+	w = w.clone()
+	before := size(w.last(l).V)
+	for i := range w.n {
+		w.proc[i].absent = !w.proc[i].seen
+	}
+	rest := w.settle(rng).rest
+	l = w.leader()
+	if !rest || l < 0 {
+		return "failover: no rest, or no leader"
+	}
+	voters := w.last(l).V
+	var silent, spare uint8
+	for i := range w.n {
+		switch {
+		case !w.proc[i].seen:
+			silent |= bit(i)
+		case w.proc[i].intent == members.Stays && !has(voters|w.recovery|w.known().Removed, i):
+			spare |= bit(i)
+		}
+	}
+	switch {
+	case size(voters) < before:
+		return fmt.Sprintf("failover: %d voters are left of %d", size(voters), before)
+	case voters&silent != 0 && spare != 0:
+		return "failover: an absent node keeps its vote though another could take it"
 	}
 	return ""
 }

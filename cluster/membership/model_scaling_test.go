@@ -73,13 +73,33 @@ type scaling struct {
 	nodes, voters      int
 	recovery, released uint8
 	stopLast           bool
+	replaced           bool // n1 was killed, a standby took its vote, and n1 is running again
 	left               budgets
+}
+
+// replaceLowest kills n1 for longer than failover_after, and starts it again. That crash is then forgotten, so
+// that resumesAlone applies.
+func (w *world) replaceLowest() {
+	w.stop(0)
+	w.settle(nil)
+	w.proc[0].absent = true
+	w.settle(nil)
+	w.node[0].up = true
+	w.proc[0].steady = true
+	w.settle(nil)
+	if has(w.known().V, 0) {
+		panic("n1 still has its vote")
+	}
+	w.history = 0
 }
 
 // search takes a fixed number of random walks, since a complete stop is too deep for a search by breadth.
 func (c scaling) search(m mutant, walks int) *search {
 	s := &search{start: func() *world {
 		w := newWorld(c.nodes, int(c.left.wipe), c.voters, max(c.voters, 3), c.left)
+		if c.replaced {
+			w.replaceLowest()
+		}
 		w.recovery, w.released, w.stopLast = c.recovery, c.released, c.stopLast
 		return mutate(m, w)
 	}}
@@ -90,7 +110,7 @@ func (c scaling) search(m mutant, walks int) *search {
 }
 
 func TestModelOfScaling_Slow(t *testing.T) {
-	faults := budgets{term: 4, kill: 2, start: 4, wipe: 1, part: 1, misjudge: 1, leave: 1}
+	faults := budgets{term: 4, kill: 2, start: 4, wipe: 1, part: 1, misjudge: 1, leave: 1, failover: 2}
 	graceful := budgets{term: 5, start: 3}
 	for name, c := range map[string]scaling{
 		"three stop":                        {nodes: 3, voters: 3, stopLast: true, left: budgets{term: 3}},
@@ -98,6 +118,8 @@ func TestModelOfScaling_Slow(t *testing.T) {
 		"three and two standbys stop":       {nodes: 5, voters: 3, stopLast: true, left: budgets{term: 5}},
 		"three stop beside a recovery node": {nodes: 4, voters: 3, recovery: 0b1000, stopLast: true, left: budgets{term: 4}},
 		"one stops beside recovery voters":  {nodes: 3, voters: 3, recovery: 0b110, stopLast: true, left: budgets{term: 3}},
+		"all stop after a failover":         {nodes: 5, voters: 3, stopLast: true, replaced: true, left: budgets{term: 5}},
+		"standbys and a worker with faults": {nodes: 6, voters: 3, stopLast: true, left: budgets{term: 2, kill: 3, start: 3, part: 1, misjudge: 1, failover: 4}},
 		"three stop with faults":            {nodes: 3, voters: 3, stopLast: true, left: faults},
 		"recovery nodes come and go":        {nodes: 5, voters: 3, recovery: 0b11000, left: graceful},
 		"recovery voters":                   {nodes: 4, voters: 3, recovery: 0b0101, left: graceful},
@@ -124,6 +146,22 @@ func TestModelOfScalingCatchesMutants(t *testing.T) {
 	} {
 		if s := c.search(m, 100); !strings.HasPrefix(s.found, want) {
 			t.Errorf("%+v: found %q, want %q", m, s.found, want)
+		}
+	}
+}
+
+func TestModelOfFailoverCatchesMutants(t *testing.T) {
+	left := budgets{kill: 2}
+	for _, c := range []struct {
+		scaling
+		mutant mutant
+		want   string
+	}{
+		{scaling{nodes: 4, voters: 3, left: left}, mutant{noFailover: true}, "failover: an absent node keeps its vote"},
+		{scaling{nodes: 5, voters: 5, left: left}, mutant{absentIsLost: true}, "R6"},
+	} {
+		if s := c.search(c.mutant, 100); !strings.HasPrefix(s.found, c.want) {
+			t.Errorf("%+v: found %q, want %q", c.mutant, s.found, c.want)
 		}
 	}
 }

@@ -189,11 +189,11 @@ func (w *world) encode() []byte {
 	}
 	put(w.base)
 	l := w.left
-	b = append(b, w.cut, w.history, l.term, l.kill, l.start, l.wipe, l.part, l.misjudge, l.leave, l.fail, l.settle)
+	b = append(b, w.cut, w.history, l.term, l.kill, l.start, l.wipe, l.part, l.misjudge, l.leave, l.fail, l.failover, l.settle)
 	for i := range w.n {
 		d, p := &w.node[i], &w.proc[i]
 		flags := uint16(0)
-		for k, is := range [...]bool{d.exists, d.up, d.lead, d.holds, p.unused, p.failed, p.seen, p.lost, p.steady, p.seasoned} {
+		for k, is := range [...]bool{d.exists, d.up, d.lead, d.holds, p.unused, p.failed, p.seen, p.absent, p.lost, p.steady, p.seasoned} {
 			flags |= uint16(one(is)) << k
 		}
 		b = append(binary.LittleEndian.AppendUint16(b, flags), byte(p.intent), p.machine, p.run, byte(len(d.log)))
@@ -238,6 +238,9 @@ var stories = map[string]func(m mutant) *world{
 	"one of four leaves": func(m mutant) *world {
 		return mutate(m, newWorld(4, 0, 3, 3, budgets{leave: 1, kill: 1, start: 1}))
 	},
+	"a standby takes over": func(m mutant) *world {
+		return mutate(m, newWorld(4, 0, 3, 3, budgets{kill: 1, part: 1, failover: 1, start: 1}))
+	},
 	"three lose a disk": func(m mutant) *world {
 		return mutate(m, newWorld(3, 1, 3, 3, budgets{kill: 1, wipe: 1, start: 1, term: 1}))
 	},
@@ -267,7 +270,7 @@ func TestModelOfFive_Slow(t *testing.T) {
 		t.Run(fmt.Sprint(voters, " voters at first"), func(t *testing.T) {
 			t.Parallel()
 			s := search{start: func() *world {
-				return newWorld(5, 1, voters, 5, budgets{term: 4, kill: 3, start: 6, wipe: 1, part: 1, misjudge: 2, leave: 2, fail: 1, settle: 1})
+				return newWorld(5, 1, voters, 5, budgets{term: 4, kill: 3, start: 6, wipe: 1, part: 1, misjudge: 2, leave: 2, fail: 1, failover: 2, settle: 1})
 			}, until: time.Now().Add(modelTime(t))}
 			s.walk(uint64(voters), 300)
 			s.fails(t)

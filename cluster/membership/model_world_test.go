@@ -31,21 +31,22 @@ type process struct {
 	run     uint8 // the process's nonce: which of its machine's processes, of four
 	failed  bool  // a handover by it failed once; of interest to the self-demoting mutant only
 	// what a leader thinks of it
-	seen, lost, steady, seasoned bool
+	seen, absent, lost, steady, seasoned bool
 }
 
 // budgets bound what the surroundings may do.
-type budgets struct{ term, kill, start, wipe, part, misjudge, leave, fail, settle uint8 }
+type budgets struct{ term, kill, start, wipe, part, misjudge, leave, fail, failover, settle uint8 }
 
 const (
-	crashed   uint8 = 1 << iota // a kill, a lost disk, a partition, a misjudgement
-	allGoing                    // at some moment every live process that a leader had heard since its start was about to go
-	intended                    // a SIGTERM or a leave
-	longSince                   // settle has passed for a node, or a name was superseded
+	crashed    uint8 = 1 << iota // a kill, a lost disk, a partition, a misjudgement
+	allGoing                     // at some moment every live process that a leader had heard since its start was about to go
+	intended                     // a SIGTERM or a leave
+	longSince                    // settle has passed for a node, or a name was superseded
+	failedOver                   // an absent voter was demoted for a successor
 )
 
 // mutant takes one rule away; the model must notice.
-type mutant struct{ amnesia, selfDemotion, parallel, oldGrants, noForce, noModes, noWait, usurps bool }
+type mutant struct{ amnesia, selfDemotion, parallel, oldGrants, noForce, noModes, noWait, usurps, noFailover, absentIsLost bool }
 
 var modelIDs = [maxModel]string{"n1~a", "n2~a", "n3~a", "n4~a", "n5~a", "n6~a"}
 
@@ -68,11 +69,12 @@ const (
 	opHeal
 	opSee
 	opMisjudge
+	opFailover
 	opSettle
 )
 
 var opNames = [...]string{"elect", "copy", "decide", "tell", "exit", "lease lost", "handover fails", "SIGTERM", "leave", "KILL", "start",
-	"start with an empty disk", "partition", "heal", "detect", "misjudge", "settle passes"}
+	"start with an empty disk", "partition", "heal", "detect", "misjudge", "failover_after passes", "settle passes"}
 
 type event struct {
 	op   op
@@ -148,6 +150,7 @@ func (w *world) events() (out []event) {
 		add(!d.up && d.exists && w.left.wipe > 0, opWipe, i, 0)
 		add(p.seen != w.heard(i), opSee, i, 0)
 		add(p.seen == w.heard(i) && w.left.misjudge > 0, opMisjudge, i, 0)
+		add(!p.seen && !p.absent && w.left.failover > 0, opFailover, i, 0) // also if it is only cut off or misjudged
 		add(!p.seen && !p.lost && has(w.last(i).V, i) && !d.up && w.left.settle > 0, opSettle, i, 0)
 	}
 	for g := 1; w.cut == 0 && w.left.part > 0 && g < 1<<(w.n-1); g++ {
@@ -241,8 +244,13 @@ func (w *world) happen(o op, a int) {
 		w.left.misjudge--
 		w.history |= crashed
 		p.seen = !p.seen
+		p.absent = false
+	case opFailover:
+		w.left.failover--
+		p.absent = true
 	case opSee:
 		p.seen = !p.seen
+		p.absent = false
 		p.lost = p.lost && !p.seen
 	case opSettle:
 		w.left.settle--

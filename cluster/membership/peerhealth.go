@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -135,7 +136,8 @@ type LeaderView struct {
 	Recovery                     bool     // the leader is a recovery node
 	Size                         int
 	ReplaceAfter                 time.Duration
-	Rows                         members.Rows // of the table
+	FailoverAfter                time.Duration // see Node.Absent; 0 means ReplaceAfter
+	Rows                         members.Rows  // of the table
 }
 
 // View puts together check-ins, configuration and members table. Call it at each event and each
@@ -247,6 +249,8 @@ func (w *PeerHealth) node(now time.Duration, o LeaderView, id string, role Role)
 	n.Caught = n.HasConfig && h.lag <= CaughtLag
 	n.Returned = n.Contact && h.last.ID != "" && h.last.Intent == members.Stays && o.Rows.Marks[id].Foreign(h.last.Nonce)
 	n.Superseded = !n.Contact && w.superseded(o.Self.ID, id, n.Name, h)
+	failoverAfter := cmp.Or(o.FailoverAfter, o.ReplaceAfter)
+	n.Absent = !n.Contact && now-h.at >= failoverAfter
 	n.Lost = !n.Contact && (now-h.at >= o.ReplaceAfter || n.Superseded)
 	n.Steady = n.Contact && now-h.unbroken >= SteadyAfter
 	n.Seasoned = n.Contact && now-h.unbroken >= o.ReplaceAfter
@@ -255,7 +259,8 @@ func (w *PeerHealth) node(now time.Duration, o LeaderView, id string, role Role)
 	if h.lacksTooLong(now, &n) || noRaft && n.Going {
 		n.Contact, n.Stalled = false, true
 		// It is heard, so it is not lost, unless it runs no Raft: then its directory fails.
-		n.Lost = h.last.ID != "" && h.last.LastIndex == 0 && now-h.moved >= o.ReplaceAfter
+		n.Absent = noRaft && now-h.moved >= failoverAfter
+		n.Lost = noRaft && now-h.moved >= o.ReplaceAfter
 	}
 	h.role = role
 	return n

@@ -58,6 +58,7 @@ type Node struct {
 	JustGranted bool // granted less than 5 s ago: a restart may be on its way back
 	Returned    bool // a new process checks in without intent while a mark stands
 
+	Absent     bool // out of contact for cluster.failover_after, or as long without a log: a ready node may take its place
 	Lost       bool // out of contact for settle, or as long without a log, or superseded
 	Superseded bool // out of contact, and the same name with another disk id has checked in since
 	Steady     bool // in contact without a break for 10 s

@@ -272,6 +272,7 @@ func (s *voters) demoteTerminating() (Step, bool) {
 
 // demoteDead demotes a lost or stopped voter before its replacement is promoted: otherwise three of
 // four votes would be needed. With two of five gone, the three others alone tolerate more.
+// A voter that is only absent loses its vote to a successor, and keeps it otherwise.
 func (s *voters) demoteDead() (Step, bool) {
 	dead := func(n *Node) bool { return isVoter(n) && away(n) && (n.Lost || n.Granted && !n.JustGranted) }
 	if s.voters >= 5 && s.count(dead) >= 2 {
@@ -281,7 +282,8 @@ func (s *voters) demoteDead() (Step, bool) {
 	if successor == nil {
 		return pass()
 	}
-	next, due := s.demote(s.worst(dead), "%s is gone, and "+successor.Name+" can replace it")
+	replaceable := func(n *Node) bool { return dead(n) || isVoter(n) && n.Absent }
+	next, due := s.demote(s.worst(replaceable), "%s is gone, and "+successor.Name+" can replace it")
 	if next.Kind == Demote {
 		next.Successor = successor.ID
 	}
@@ -351,8 +353,8 @@ func (s *voters) keepStandbys() (Step, bool) {
 	case s.count(func(n *Node) bool { return n.Role != None }) < s.Size+2:
 		return step(AddNonvoter, n, "%s is added as a standby")
 	}
-	stopped := s.highest(func(n *Node) bool { return n.Role == Nonvoter && n.Granted && !n.Contact })
-	return step(Remove, stopped, "%s has stopped, and "+n.Name+" can replace it as a standby")
+	gone := s.highest(func(n *Node) bool { return n.Role == Nonvoter && !n.Contact && (n.Granted || n.Absent) })
+	return step(Remove, gone, "%s is gone, and "+n.Name+" can replace it as a standby")
 }
 
 // voters is a View as the rules look at it: its nodes in order and its voters counted.

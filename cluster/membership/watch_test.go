@@ -106,6 +106,28 @@ func TestSteadyAndSeasonedNeedAnUnbrokenContact(t *testing.T) {
 	d.want("n4", "steady", d.node("n4").Steady, true)
 }
 
+func TestSilentNodeIsAbsentBeforeItIsLost(t *testing.T) {
+	d := newDesk(t)
+	d.o.FailoverAfter = 30 * time.Second
+	d.in("n3")
+	d.seconds(29, "n2")
+	d.want("n3", "absent", d.node("n3").Absent, false)
+	d.seconds(1, "n2")
+	d.want("n3", "absent", d.node("n3").Absent, true)
+	d.want("n3", "lost", d.node("n3").Lost, false)
+	d.in("n3")
+	d.want("n3", "absent though heard", d.node("n3").Absent, false)
+}
+
+func TestVoterWithoutRaftIsAbsentAfterFailoverAfter(t *testing.T) {
+	d := newDesk(t)
+	d.o.FailoverAfter = 30 * time.Second
+	for ; d.now <= 30*time.Second; d.now += time.Second {
+		d.in("n3", func(c *CheckIn) { c.LastTerm, c.LastIndex = 0, 0 })
+		d.want("n3", "absent", d.node("n3").Absent, d.now == 30*time.Second)
+	}
+}
+
 func TestLostAfterSettle(t *testing.T) {
 	d := newDesk(t)
 	d.in("n3")
