@@ -17,6 +17,7 @@ import (
 
 	"github.com/stream-arrow/twgd/backup"
 	"github.com/stream-arrow/twgd/cluster/rpc"
+	"github.com/stream-arrow/twgd/fsm/settings"
 	"github.com/stream-arrow/twgd/internal/config"
 )
 
@@ -33,7 +34,8 @@ type Config struct {
 	Secret         config.Secret   `yaml:"secret" secret:"true" empty:"allowed" default:"" example:"#${file:/etc/twgd/secret}" doc:"Secret shared by all nodes; any process that has it can join. Use 32 random bytes. Required for more than one node."`
 	PreviousSecret config.Secret   `yaml:"previous_secret" secret:"true" empty:"allowed" default:"" doc:"Previous secret, still accepted during rotation."`
 	VoterBudget    float64         `yaml:"voter_budget" default:"0.5" min:"0.05" max:"1" doc:"Fraction of its byte budgets and batch sizes that a node uses while it is a voter."`
-	ReplaceAfter   config.Duration `yaml:"replace_after" formerly:"settle" default:"15m" min:"10s" max:"7d" doc:"How long a voter may be unreachable before it is replaced."`
+	ReplaceAfter   config.Duration `yaml:"replace_after" formerly:"settle" default:"15m" min:"10s" max:"7d" doc:"How long an unreachable node stays a member, and how long a node must be back before a vote returns to it."`
+	FailoverAfter  config.Duration `yaml:"failover_after" default:"0" max:"7d" doc:"How long a voter or standby may be unreachable before a running node takes its place: at least 10s. 0 means 30s, or replace_after if you have changed that."`
 	ResumeWith     string          `yaml:"resume_with" auto:"the environment variable TWGD_RESUME_WITH, or majority" enum:"majority|lowest" example:"#lowest" doc:"Which nodes regain the quorum after all were stopped together: any majority of the voters, or the node with the lowest ordinal, which then suffices and is required."`
 	Backup         BackupConfig    `yaml:"backup" doc:"Backups of the replicated state: leases, settings and membership. Records are not included."`
 }
@@ -47,6 +49,11 @@ type BackupConfig struct {
 	IdentityFile string          `yaml:"identity_file" default:"" doc:"File with the age identities that decrypt backups during a restore."`
 	Restore      string          `yaml:"restore" auto:"auto, or never if backups are encrypted and identity_file is not set" enum:"auto|never" example:"#auto" doc:"Whether to restore automatically after the cluster has lost all its disks."`
 }
+
+const (
+	defaultReplaceAfter  = 15 * time.Minute
+	defaultFailoverAfter = 30 * time.Second
+)
 
 // Sizes are what cluster.size may be.
 var sizes = []int{0, 1, 3, 5, 7}
@@ -85,6 +92,9 @@ func (c *Config) Check(d *config.File) {
 	}
 	if c.Name == "" {
 		d.Problem("cluster.name", config.Problem{Text: "missing required key: the name identifies the cluster and its backup folder"})
+	}
+	if c.FailoverAfter != 0 && time.Duration(c.FailoverAfter) < settings.MinReplaceAfter {
+		d.Problem("cluster.failover_after", config.Problem{Text: "value too small", Found: c.FailoverAfter.String(), Allowed: "at least 10s, or 0 for the default"})
 	}
 	c.checkSecrets(d)
 	c.checkJoin(d)
@@ -203,8 +213,8 @@ func (Ordinal) Pattern() string { return "^(auto|[0-9]{1,10})$" }
 func (Ordinal) Numbers() bool { return true }
 
 // Options are what a node is given at its start: what its file says of the cluster, who it is, and
-// what it works with. What the whole cluster shares (size, replace_after, voter_budget) is proposed
-// when the cluster is founded; afterwards the replicated settings hold.
+// what it works with. What the whole cluster shares (size, replace_after, failover_after, voter_budget)
+// is proposed when the cluster is founded; afterwards the replicated settings hold.
 type Options struct {
 	Config
 
@@ -281,7 +291,7 @@ func (o *Options) fillNumbers() {
 		o.Size = 1
 	}
 	if o.ReplaceAfter == 0 {
-		o.ReplaceAfter = config.Duration(15 * time.Minute)
+		o.ReplaceAfter = config.Duration(defaultReplaceAfter)
 	}
 	if o.FoundAfter == 0 {
 		o.FoundAfter = config.Duration(15 * time.Second)

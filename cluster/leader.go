@@ -173,12 +173,16 @@ func (l *leader) writeClusterFacts(ctx context.Context) error {
 // not have yet.
 func (l *leader) writeDefaultSettings(ctx context.Context) error {
 	have := l.tables.settings()
-	for _, kv := range [][2]string{
+	initial := [][2]string{
 		{settings.Size, strconv.Itoa(l.options.Size)},
 		{settings.ReplaceAfter, cmp.Or(have[settings.Settle], time.Duration(l.options.ReplaceAfter).String())},
 		{settings.VoterBudget, strconv.FormatFloat(l.options.VoterBudget, 'g', -1, 64)},
 		{settings.Share, "1"},
-	} {
+	}
+	if l.options.FailoverAfter != 0 { // its default is not stored, because it depends on replace_after
+		initial = append(initial, [2]string{settings.FailoverAfter, time.Duration(l.options.FailoverAfter).String()})
+	}
+	for _, kv := range initial {
 		if _, ok := have[kv[0]]; ok {
 			continue
 		}
@@ -280,7 +284,7 @@ func (l *leader) configSpreads(in membership.LeaderView) bool {
 func (l *leader) leaderView(st quorum.State) membership.LeaderView {
 	return membership.LeaderView{Self: l.self(), Servers: st.Servers, Term: st.Term, LastIndex: st.LastIndex,
 		ConfigIndex: st.ConfigIndex, Ready: st.Ready && st.ConfigCommitted, Size: l.size(), ReplaceAfter: l.replaceAfter(), Rows: l.tables.rows(),
-		NoPromotion: time.Since(l.promoteFailedAt) < notePause, Recovery: l.options.recoveryOnly()}
+		FailoverAfter: l.failoverAfter(), NoPromotion: time.Since(l.promoteFailedAt) < notePause, Recovery: l.options.recoveryOnly()}
 }
 
 // solo reports whether the cluster has never had a second member. Running recovery nodes do not count:
@@ -314,6 +318,19 @@ func (l *leader) replaceAfter() time.Duration {
 		return time.Duration(l.options.ReplaceAfter)
 	}
 	return d
+}
+
+// failoverAfter returns the setting, or its default. An operator who has changed replace_after has chosen how
+// long a silent voter keeps its vote, so that value is then the default.
+func (l *leader) failoverAfter() time.Duration {
+	d, err := time.ParseDuration(l.tables.settings()[settings.FailoverAfter])
+	if err == nil {
+		return d
+	}
+	if chosen := l.replaceAfter(); chosen != defaultReplaceAfter {
+		return chosen
+	}
+	return defaultFailoverAfter
 }
 
 // nextMembershipUpdate returns the next command that the members table lacks: a new node or

@@ -11,6 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/cluster/membership"
 	"github.com/stream-arrow/twgd/fsm"
 	"github.com/stream-arrow/twgd/fsm/members"
+	"github.com/stream-arrow/twgd/fsm/settings"
 )
 
 // applyStep carries out a step of membership.NextVoterChange, and reports whether it changed
@@ -270,6 +271,9 @@ func (l *leader) answer(c checkIn) answer {
 		a.Granted, a.Refused, a.Removed = t.Members.Standing(c.ID)
 		a.Leases, a.Dedup = t.Leases.Len(), t.Dedup.Query(nil)
 	})
+	if a.Settings[settings.FailoverAfter] == "" { // the status and twgd tune show the default that is in force
+		a.Settings[settings.FailoverAfter] = l.failoverAfter().String()
+	}
 	a.Role = membership.RoleIn(l.q.State().Servers, c.ID)
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -176,11 +176,12 @@ const maxSection = 3 + MaxKeys*(MaxKey+MaxValue+6)
 
 // The settings there are.
 const (
-	Size         = "cluster.size"          // voters: 1, 3, 5 or 7
-	ReplaceAfter = "cluster.replace_after" // how long a node is gone, or there, before its vote moves: a duration
-	VoterBudget  = "cluster.voter_budget"  // what a voter has of a worker's byte budget: above 0, at most 1
-	Share        = "recovery.share"        // what recovery may take of a node's throughput: above 0, at most 1
-	FeatureLevel = "cluster.feature_level" // which commands and formats the cluster uses: an integer that never decreases
+	Size          = "cluster.size"           // voters: 1, 3, 5 or 7
+	ReplaceAfter  = "cluster.replace_after"  // how long a node is gone, or there, before its vote moves: a duration
+	FailoverAfter = "cluster.failover_after" // how long a node is silent before a ready one takes its place: a duration
+	VoterBudget   = "cluster.voter_budget"   // what a voter has of a worker's byte budget: above 0, at most 1
+	Share         = "recovery.share"         // what recovery may take of a node's throughput: above 0, at most 1
+	FeatureLevel  = "cluster.feature_level"  // which commands and formats the cluster uses: an integer that never decreases
 
 	// Settle is the deprecated name of ReplaceAfter.
 	Settle = "cluster.settle"
@@ -194,7 +195,7 @@ func Canonical(key string) string {
 	return key
 }
 
-// Shortest and longest cluster.replace_after.
+// Shortest and longest cluster.replace_after and cluster.failover_after.
 const (
 	MinReplaceAfter = 10 * time.Second
 	MaxReplaceAfter = 7 * 24 * time.Hour
@@ -208,12 +209,12 @@ func Check(key, value string) error {
 		return checkLevel(value)
 	case Size:
 		return checkSize(value)
-	case ReplaceAfter:
-		return checkReplaceAfter(value)
+	case ReplaceAfter, FailoverAfter:
+		return checkDelay(Canonical(key), value)
 	case VoterBudget, Share:
 		return checkPart(key, value)
 	}
-	return fmt.Errorf("unknown setting %q; valid settings are %s, %s, %s, %s and %s", key, Size, ReplaceAfter, VoterBudget, FeatureLevel, Share)
+	return fmt.Errorf("unknown setting %q; valid settings are %s, %s, %s, %s, %s and %s", key, Size, ReplaceAfter, FailoverAfter, VoterBudget, FeatureLevel, Share)
 }
 
 func checkLevel(value string) error {
@@ -234,10 +235,10 @@ func checkSize(value string) error {
 	return fmt.Errorf("%s %q: must be 1, 3, 5 or 7", Size, value)
 }
 
-func checkReplaceAfter(value string) error {
+func checkDelay(key, value string) error {
 	d, err := time.ParseDuration(value)
 	if err != nil || d < MinReplaceAfter || d > MaxReplaceAfter {
-		return fmt.Errorf("%s %q: must be a duration from %v to %gh, such as 15m", ReplaceAfter, value, MinReplaceAfter, MaxReplaceAfter.Hours())
+		return fmt.Errorf("%s %q: must be a duration from %v to %gh, such as 15m", key, value, MinReplaceAfter, MaxReplaceAfter.Hours())
 	}
 	return nil
 }

@@ -33,6 +33,8 @@ func TestCheck(t *testing.T) {
 	ok(ReplaceAfter, "15m")
 	ok(ReplaceAfter, "10s")
 	ok(ReplaceAfter, "168h")
+	ok(FailoverAfter, "30s")
+	bad(FailoverAfter, "9s", `cluster.failover_after "9s": must be a duration from 10s`)
 	bad(ReplaceAfter, "9.9s", "from 10s to 168h")
 	bad(ReplaceAfter, "168h1s", "from 10s to 168h")
 	bad(ReplaceAfter, "15", "such as 15m")
@@ -46,7 +48,7 @@ func TestCheck(t *testing.T) {
 		bad(key, "half", "such as 0.5")
 	}
 	bad("cluster.sise", "3", "unknown setting")
-	for _, key := range []string{Size, ReplaceAfter, VoterBudget, Share} {
+	for _, key := range []string{Size, ReplaceAfter, FailoverAfter, VoterBudget, Share} {
 		bad(key, "", key)
 	}
 }

@@ -57,6 +57,8 @@ streams:
 			t.Errorf("%q: %v, want %s", changes, err, want)
 		}
 	}
+	f("cluster.failover_after: value too small", "size: 3", "size: 3, failover_after: 5s")
+	f("", "size: 3", "size: 3, failover_after: 10s")
 	f("cluster.secret: missing required key", "secret: 0123456789abcdef,", "")
 	f("cluster.secret: missing required key: joining a cluster", "secret: 0123456789abcdef,", "", "size: 3", "size: 1")
 	f("", "secret: 0123456789abcdef,", "", "size: 3", "size: 1", `["n2:7481"]`, "[]")
