@@ -18,6 +18,7 @@ var rules = []struct{ packages, allowed string }{
 	{"internal/events", "internal/termtext"},
 	{"internal/override", "internal/topicname"},
 	{"internal/filememo", "internal/binenc internal/record"},
+	{"internal/committer", "internal/guard internal/record"},
 	{"internal/extsort", "internal/scratch"},
 	{"internal/objstore", "internal/awskeys internal/httpretry internal/scratch"},
 	{"internal/removal internal/preflight", "internal/plural internal/objstore internal/awskeys internal/httpretry internal/scratch"},
