@@ -228,6 +228,7 @@ type Options struct {
 	Joining bool          // never found (twgd join)
 	Grace   time.Duration // from the end of Run's context to its return, at most
 
+	Commit  func(ctx context.Context, body []byte) ([]byte, error)     // of Node.CallCommit; may be nil
 	Answer  func(ctx context.Context, question string) ([]byte, error) // of Node.Ask; nil: nobody asks
 	Observe func([]ProcessStatus)                                      // is called with each answer of a leader, and must return soon; may be nil
 	Noticed func(Notices)                                              // likewise

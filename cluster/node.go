@@ -206,6 +206,9 @@ func (n *Node) handle() {
 	n.port.Handle(methodCheckIn, answering(n.handleCheckIn))
 	n.port.Handle(methodPresence, answering(n.handlePresence))
 	n.port.Handle(methodAsk, answering(n.handleAsk))
+	if n.o.Commit != nil {
+		n.port.Handle(methodCommit, n.handleCommit)
+	}
 	for _, m := range leaderMethods {
 		n.port.Handle(m, n.answerOthers(m))
 	}
