@@ -30,6 +30,7 @@ type Sink struct {
 	PartlyProbed  sinks.PartlyProbed
 	IDOmitter     IDOmitter
 	Preflighter   Preflighter
+	CommitSharer  CommitSharer
 
 	// Audit
 	RowReader      sinks.RowReader
@@ -73,6 +74,7 @@ func Of(sink any) (can Sink) {
 	can.Spot, _ = sink.(sinks.Spot)
 	can.Tailer, _ = sink.(Tailer)
 	can.Expirer, _ = sink.(sinks.Expirer)
+	can.CommitSharer, _ = sink.(CommitSharer)
 	can.Linked, _ = sink.(sinks.Linked)
 	can.Inventory, _ = sink.(sinks.Inventory)
 	can.PerTopic, _ = sink.(sinks.PerTopic)

@@ -3,9 +3,11 @@ package delta
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 
+	"github.com/stream-arrow/twgd/internal/committer"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
@@ -59,35 +61,59 @@ func (l *load) Add(b *sinks.Batch) error {
 
 // Commit implements sinks.Writer.
 func (l *load) Commit(ctx context.Context, report sinks.Report) (sinks.Receipt, error) {
-	return l.CommitWith(ctx, report, l.committer(nextAppend))
+	return l.CommitWith(ctx, report, func(ctx context.Context, part *tablesink.Part) error {
+		t := l.of(part)
+		return t.table.sink.shared.Append(ctx, t.table, part, t)
+	})
 }
+
+// Commit implements lakehouse.Appender.
+func (l *tableLoad) Commit(ctx context.Context, mayOffer bool) (offer *committer.Offer, _ error) {
+	err := l.commit(ctx, func(ctx context.Context, _ *tableLoad, v *view) (*change, error) {
+		c, err := nextAppend(ctx, l, v)
+		if err != nil || !mayOffer || c == nil || c.upload == nil {
+			return c, err
+		}
+		offer, err = l.offer(v)
+		return nil, cmp.Or(err, errOffered)
+	})
+	if errors.Is(err, errOffered) {
+		return offer, nil
+	}
+	return nil, err
+}
+
+// errOffered ends a transaction whose files are left to the table's committer.
+var errOffered = errors.New("the files are offered")
 
 // committer returns a function that commits the changes which next returns for a part.
 func (l *load) committer(next func(context.Context, *tableLoad, *view) (*change, error)) func(context.Context, *tablesink.Part) error {
-	return func(ctx context.Context, part *tablesink.Part) (err error) {
-		t := l.of(part)
-		if t.writer, err = t.table.sink.writer(ctx); err != nil {
-			return err
-		}
-		if t.upload.done() { // by an earlier call, and the table may have been restored since
-			t.upload = nil
-		}
-		return t.table.transact(ctx, func(v *view) (*change, error) {
-			if !v.exists() {
-				return v.create()
-			}
-			c, err := next(ctx, t, v)
-			if c == nil && err == nil {
-				t.upload.abandon()
-				t.Holds = tablesink.Spans{}
-				for p := range t.Spans {
-					t.Holds[p] = sinks.Prefix(v.offsets[feed{t.writer, p}])
-				}
-				v.schedule(t.upload)
-			}
-			return c, err
-		})
+	return func(ctx context.Context, part *tablesink.Part) error { return l.of(part).commit(ctx, next) }
+}
+
+// commit commits the changes that next returns, and then sets Holds.
+func (l *tableLoad) commit(ctx context.Context, next func(context.Context, *tableLoad, *view) (*change, error)) (err error) {
+	if l.writer, err = l.table.sink.writer(ctx); err != nil {
+		return err
 	}
+	if l.upload.done() { // by an earlier call, and the table may have been restored since
+		l.upload = nil
+	}
+	return l.table.transact(ctx, func(v *view) (*change, error) {
+		if !v.exists() {
+			return v.create()
+		}
+		c, err := next(ctx, l, v)
+		if c == nil && err == nil {
+			l.upload.abandon()
+			l.Holds = tablesink.Spans{}
+			for p := range l.Spans {
+				l.Holds[p] = sinks.Prefix(v.offsets[feed{l.writer, p}])
+			}
+			v.schedule(l.upload)
+		}
+		return c, err
+	})
 }
 
 // Discard implements sinks.Writer.

@@ -107,6 +107,7 @@ func (s *Sink) tableOf(topic string) *table {
 		if s.KeepsLatest() {
 			t.deletedKeys = newTable(s, path+deletedFolder, t.options)
 			t.deletedKeys.parkable = t.parkable
+			t.deletedKeys.committedAs = t.committedAs
 		}
 		return t
 	}).(*table)

@@ -32,6 +32,8 @@ type table struct {
 	known atomic.Pointer[description] // nil until the table has been seen
 	// parkable means that the state of its log counts against the limit of the sink's residents.
 	parkable bool
+	// committedAs is the name under which its committer is chosen. Deleted keys have that of their table.
+	committedAs string
 
 	options *lakehouse.TableOptions
 
@@ -40,6 +42,7 @@ type table struct {
 	restored restoredOffsets
 	asked    round
 	seen     offsets // of the state of log, also while that is parked; nil if they are unknown
+	trimmed  int64   // the version at which expired tombstones were last dropped without a checkpoint
 	examined int64   // the version at which maintenance was last started
 
 	files    fileCache
@@ -67,6 +70,7 @@ type view struct {
 func newTable(s *Sink, path string, options *lakehouse.TableOptions) *table {
 	store := txlog.Store{Bucket: s.bucket, Root: path}
 	t := &table{sink: s, name: strings.TrimSuffix(s.place+path, "/"), store: store, options: options, log: txlog.Log{Store: store, Since: headApp, Engine: engine}, turn: make(chan struct{}, 1)}
+	t.committedAs = t.name
 	if s.KeepsLatest() {
 		t.index = upsert.NewIndex(s.deps.SpoolDir, t.name)
 	}
@@ -198,6 +202,7 @@ const maxSteps = 30
 // returns none. If the outcome of a commit is unknown, next must decide from the version whether it was applied.
 func (t *table) transact(ctx context.Context, next func(*view) (*change, error)) error {
 	return t.inTurn(ctx, func() error {
+		conflicts := 0
 		v, err := t.current(ctx)
 		for step := 0; err == nil; step++ {
 			var c *change
@@ -211,6 +216,8 @@ func (t *table) transact(ctx context.Context, next func(*view) (*change, error))
 			case err == nil:
 				v, err = t.see(ctx)
 			case errors.Is(err, txlog.ErrConflict):
+				conflicts++
+				t.sink.shared.Commits.NoteConflict()
 				select {
 				case <-time.After(rand.N(20 * time.Millisecond << min(step, 5))):
 				case <-ctx.Done():
@@ -220,7 +227,7 @@ func (t *table) transact(ctx context.Context, next func(*view) (*change, error))
 				v, err = t.current(ctx)
 			}
 		}
-		return err
+		return lakehouse.AfterConflicts(ctx, conflicts, err)
 	})
 }
 

@@ -23,9 +23,39 @@ const vacuumEvery = time.Hour
 
 // schedule starts the maintenance after a load was committed with some files. The caller holds the turn.
 func (v *view) schedule(u *upload) {
-	if tablesink.CompactionDue(v.state.Version-v.examined, len(u.adds()), len(v.state.Files)) && v.sink.shared.Upkeep.Start(v.table, v.maintain) {
+	if tablesink.CompactionDue(v.state.Version-v.examined, len(u.adds()), len(v.state.Files)) && v.sink.shared.Upkeep.Start(v.table, v.maintainOrDelegate) {
 		v.examined = v.state.Version
 	}
+}
+
+// trimEvery is how many versions a node that writes no checkpoints follows before it drops expired tombstones.
+const trimEvery = 100
+
+// maintainOrDelegate leaves the maintenance to the table's committer, if that is another node.
+func (t *table) maintainOrDelegate(ctx context.Context) error {
+	if !t.sink.shared.Commits.Delegate(ctx, t.committedAs) {
+		return t.maintain(ctx)
+	}
+	return t.inTurn(ctx, func() error {
+		s, d := t.log.State, t.known.Load()
+		if s != nil && d != nil && s.Version-t.trimmed >= trimEvery {
+			(&view{table: t, description: d, state: s}).dropTombstones()
+			t.trimmed = s.Version
+		}
+		return nil
+	})
+}
+
+// MaintainLatest implements lakehouse.Table.
+func (t *table) MaintainLatest(ctx context.Context) (err error) {
+	for ; t != nil; t = t.deletedKeys {
+		failure := t.read(ctx, func(*view) error { return nil })
+		if failure == nil {
+			failure = t.maintain(ctx)
+		}
+		err = errors.Join(err, failure)
+	}
+	return err
 }
 
 // Maintain implements lakehouse.Table.
@@ -143,6 +173,14 @@ func (v *view) checkpointDue() bool {
 	return v.CheckpointDue(v.state, v.state.Version-v.log.Checkpoint, v.log.Backlog)
 }
 
+// dropTombstones drops those that a checkpoint need not have. It must be called in the table's turn.
+func (v *view) dropTombstones() {
+	if kept, err := v.retention(); err == nil { // vacuum reports the error
+		v.state.Expire(func(r *txlog.Remove) bool { return time.Since(r.Time()) > kept })
+	}
+	v.state.DropRedundant()
+}
+
 // checkpoint writes one, unless another writer has just done so.
 func (t *table) checkpoint(ctx context.Context) error {
 	var v *view
@@ -152,10 +190,7 @@ func (t *table) checkpoint(ctx context.Context) error {
 		if !now.exists() {
 			return nil
 		}
-		if kept, err := now.retention(); err == nil { // vacuum reports the error
-			now.state.Expire(func(r *txlog.Remove) bool { return time.Since(r.Time()) > kept })
-		}
-		now.state.DropRedundant()
+		now.dropTombstones()
 		v, previous, backlog = now.pinned(), t.log.Checkpoint, t.log.Backlog
 		return nil
 	})

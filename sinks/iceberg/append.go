@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/stream-arrow/twgd/internal/committer"
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
 	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
 	"github.com/stream-arrow/twgd/sinks/iceberg/internal/coverage"
@@ -21,56 +22,77 @@ type tableLoad struct {
 
 	upload    *upload // nil until files are stored
 	uploadFor string  // the schema, partitioning and offsets for which upload was made
+	lent      bool    // a committer may have added an earlier upload to the table
 }
 
-// commit reads the table again even if an earlier call has succeeded: the load may have been waiting for
-// another table, and its receipt must be current.
-func (l *tableLoad) commit(ctx context.Context) error {
+// Commit implements lakehouse.Appender. It reads the table again even if an earlier call has succeeded: the load may have
+// been waiting for another table, and its receipt must be current.
+func (l *tableLoad) Commit(ctx context.Context, mayOffer bool) (offer *committer.Offer, _ error) {
 	key, err := l.table.sink.coverageKey(ctx)
-	if err != nil {
-		return err
-	}
-	return l.table.transact(ctx, l.table.loadOrCreate, func(v *view) (*catalog.Change, error) { return l.next(ctx, v, key) })
-}
-
-// next returns the change that brings the load closer to being covered, or nil if it is.
-func (l *tableLoad) next(ctx context.Context, v *view, key string) (*catalog.Change, error) {
-	have, err := v.coverage(ctx, key, v.sink.config.LostCoverage)
 	if err != nil {
 		return nil, err
 	}
+	err = l.table.transact(ctx, l.table.loadOrCreate, func(v *view) (*catalog.Change, error) {
+		a, change, err := l.prepare(ctx, v, key)
+		if a == nil || err != nil {
+			return change, err
+		}
+		if _, restores := overlap(a.have, a.absent); mayOffer && !restores {
+			offer = &committer.Offer{Spans: a.missing, Rows: a.absent, Base: v.base(key)}
+			offer.Files, err = snapshots.EncodeFiles(v.meta, l.upload.files)
+			return nil, err
+		}
+		return l.upload.propose(ctx, v, snapshots.Edit{Operation: "append"}, statement{key, a.have.With(a.missing, a.absent)})
+	})
+	return offer, err
+}
+
+// addition is what the uploaded files of a load add to a version of its table.
+type addition struct {
+	have    coverage.Coverage // of that version
+	missing spans             // the offsets of the load that it does not cover
+	absent  spans             // the rows of the load that it lacks
+}
+
+// prepare uploads the rows that the table lacks. It returns a change instead if the table must be altered first, and
+// neither if the table has the load.
+func (l *tableLoad) prepare(ctx context.Context, v *view, key string) (*addition, *catalog.Change, error) {
+	have, err := v.coverage(ctx, key, v.sink.config.LostCoverage)
+	if err != nil {
+		return nil, nil, err
+	}
 	l.upload.review(ctx, v)
 	missing, absent := have.Missing(l.Spans), spans{}
-	if len(missing) > 0 || !l.upload.committed(v) {
+	if len(missing) > 0 || !l.upload.committed(v) && !l.lent {
 		if absent, err = v.absent(ctx, l.Rows, have); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	}
 	if len(missing) == 0 && len(absent) == 0 {
 		l.covered(ctx, v, have)
 		v.schedule()
-		return nil, nil
+		return nil, nil, nil
 	}
 	if err := v.checkOtherWriters(ctx, key, missing); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if err := v.sink.shared.Encoder.CheckPositions(ctx, missing, v.twinFinder()); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if change, err := v.evolve(l.Files); change != nil || err != nil {
-		return change, err
+		return nil, change, err
 	}
 	if purpose := fmt.Sprint(v.meta.CurrentSchemaID, v.meta.DefaultSpecID, absent); purpose != l.uploadFor || !l.upload.reusable(v) {
 		l.upload.abandon(ctx)
 		l.upload, l.uploadFor = &upload{view: v}, ""
 		for _, f := range l.Files {
 			if err := l.store(ctx, v, f, absent); err != nil {
-				return nil, err
+				return nil, nil, err
 			}
 		}
 		l.uploadFor = purpose
 	}
-	return l.upload.propose(ctx, v, snapshots.Edit{Operation: "append"}, statement{key, have.With(missing, absent)})
+	return &addition{have, missing, absent}, nil, nil
 }
 
 // covered ends the commit of a load that the table has.

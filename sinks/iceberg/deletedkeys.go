@@ -22,6 +22,7 @@ const ownerProperty = "twgd.deleted-from"
 func newDeletedKeys(of *table) *table {
 	t := newTable(of.sink, append(slices.Clone(of.name.Namespace()), of.name.Table()+upsert.DeletedSuffix), of.options)
 	t.ofKeys = true
+	t.committedAs = of.committedAs
 	return t
 }
 

@@ -21,7 +21,9 @@ func (s *Sink) newLoad() *load {
 
 // Commit implements sinks.Writer.
 func (l *load) Commit(ctx context.Context, report sinks.Report) (sinks.Receipt, error) {
-	return l.commit(ctx, report, func(ctx context.Context, t *tableLoad) error { return t.commit(ctx) })
+	return l.commit(ctx, report, func(ctx context.Context, t *tableLoad) error {
+		return t.table.sink.shared.Append(ctx, t.table, t.Part, t)
+	})
 }
 
 func (l *load) commit(ctx context.Context, report sinks.Report, commit func(context.Context, *tableLoad) error) (sinks.Receipt, error) {

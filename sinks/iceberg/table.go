@@ -28,7 +28,8 @@ type table struct {
 	files  *storage.Files
 	turn   chan struct{} // held during a transaction, so that the sink does not conflict with itself
 
-	options *lakehouse.TableOptions
+	options     *lakehouse.TableOptions
+	committedAs string // the name under which its committer is chosen; deleted keys have that of their table
 
 	stage *stage // nil unless this is a replacement
 
@@ -54,6 +55,7 @@ type table struct {
 
 func newTable(s *Sink, name catalog.Name, options *lakehouse.TableOptions) *table {
 	t := &table{sink: s, name: name, options: options, turn: make(chan struct{}, 1), access: catalog.NewAccess(s.catalog, name)}
+	t.committedAs = name.String()
 	t.files = storage.New(storage.Options{Properties: t.access.StorageProperties, Expired: t.access.Expired, Settings: s.config.Catalog.Storage, SpoolDir: s.deps.SpoolDir})
 	if s.KeepsLatest() {
 		t.index = upsert.NewIndex(s.deps.SpoolDir, s.config.Target("")+" "+name.String())
@@ -184,7 +186,7 @@ const maxSteps = 30
 
 // transact calls next with the current version of the table and commits the change that it returns, until
 // it returns none. next must decide from the version alone whether its earlier changes were applied.
-func (t *table) transact(ctx context.Context, load func(context.Context) (*view, error), next func(*view) (*catalog.Change, error)) error {
+func (t *table) transact(ctx context.Context, load func(context.Context) (*view, error), next func(*view) (*catalog.Change, error)) (err error) {
 	select {
 	case t.turn <- struct{}{}:
 		defer func() { <-t.turn }()
@@ -192,6 +194,8 @@ func (t *table) transact(ctx context.Context, load func(context.Context) (*view,
 		return context.Cause(ctx)
 	}
 	v, err := load(ctx)
+	conflicts := 0
+	defer func() { err = lakehouse.AfterConflicts(ctx, conflicts, err) }()
 	last := errors.New("the catalog accepts changes without applying them")
 	for step := 0; err == nil; step++ {
 		var change *catalog.Change
@@ -208,6 +212,8 @@ func (t *table) transact(ctx context.Context, load func(context.Context) (*view,
 		base := v
 		if v, err = t.commit(ctx, change); errors.Is(err, catalog.ErrConflict) || errors.Is(err, catalog.ErrRefused) && base.upgraded(ctx) {
 			last = err
+			conflicts++
+			t.sink.shared.Commits.NoteConflict()
 			select {
 			case <-time.After(rand.N(20 * time.Millisecond << min(step, 5))):
 			case <-ctx.Done():

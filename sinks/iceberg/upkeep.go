@@ -23,13 +23,19 @@ func cleanupContext() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.Background(), 2*time.Second)
 }
 
-// schedule starts what is due after a load was committed.
+// schedule starts what is due after a load was committed. If the table has a committer, only that node does the work.
 func (v *view) schedule() {
 	t, due := v.table, v.expiryDue() || v.purgeDue()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	compact := v.mayCompact() && tablesink.CompactionDue(v.meta.LastSequenceNumber-t.upkeep.examined, v.countFiles("added"), v.countFiles("total"))
-	if (due || compact) && t.sink.shared.Upkeep.Start(t, func(ctx context.Context) error { return t.maintain(ctx, compact) }) && compact {
+	work := func(ctx context.Context) error {
+		if t.sink.shared.Commits.Delegate(ctx, t.committedAs) {
+			return nil
+		}
+		return t.maintain(ctx, compact)
+	}
+	if (due || compact) && t.sink.shared.Upkeep.Start(t, work) && compact {
 		t.upkeep.examined = v.meta.LastSequenceNumber
 	}
 }
@@ -45,6 +51,14 @@ func (v *view) countFiles(which string) int {
 func (t *table) Maintain(ctx context.Context) (err error) {
 	for ; t != nil && t.known() != nil; t = t.deletedKeys {
 		err = errors.Join(err, lakehouse.Failure(t, "maintain", t.maintain(ctx, true)))
+	}
+	return err
+}
+
+// MaintainLatest implements lakehouse.Table.
+func (t *table) MaintainLatest(ctx context.Context) (err error) {
+	for ; t != nil; t = t.deletedKeys {
+		err = errors.Join(err, t.maintain(ctx, true))
 	}
 	return err
 }

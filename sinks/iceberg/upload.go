@@ -47,6 +47,7 @@ type upload struct {
 	stored []string          // locations, including that of a write that failed
 	drafts []snapshots.Draft // that were proposed and are not known to be lost
 
+	named     bool // the files were offered to a committer, whose commits are not in drafts
 	abandoned bool
 }
 
@@ -140,15 +141,21 @@ func (u *upload) reusable(v *view) bool {
 // hasRowIDs is false until the first commit in format version 3.
 func (v *view) hasRowIDs() bool { return v.meta.Current() != nil && v.meta.Current().FirstRowID != nil }
 
-// abandon deletes the files. If a commit has named them, it leaves that to settle.
+// abandon deletes the files. If a commit has named them, it leaves that to settle. If a committer may have named them,
+// they are never deleted.
 func (u *upload) abandon(ctx context.Context) {
 	if u == nil || u.abandoned {
 		return
 	}
-	if u.abandoned = true; len(u.drafts) == 0 {
-		u.view.remove(ctx, u.stored)
+	u.abandoned = true
+	stored := u.stored
+	if u.named {
+		stored = nil
+	}
+	if len(u.drafts) == 0 {
+		u.view.remove(ctx, stored)
 	} else {
-		u.view.await(unsettled{u.view.meta.UUID, u.stored, slices.Clone(u.drafts)})
+		u.view.await(unsettled{u.view.meta.UUID, stored, slices.Clone(u.drafts)})
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 
 // Sink is what the sinks of both formats implement.
 type Sink interface {
+	ability.CommitSharer
 	ability.Digester
 	ability.Migrator
 	ability.Repairer

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/stream-arrow/twgd/internal/committer"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/keyed"
@@ -22,6 +23,7 @@ type Shared struct {
 	Keeper  *upsert.Keeper // nil unless the sink keeps one row per key
 	Upkeep  *tablesink.Upkeep
 	Indexes tablesink.IndexCache
+	Commits *committer.Group // nil unless the sink belongs to a running stream
 	// Twin returns another sink with the same options and connections. Only its Shared is closed. The sink sets it.
 	Twin func() (sinks.Sink, *Shared)
 

@@ -3,6 +3,7 @@ package lakehouse
 import (
 	"context"
 
+	"github.com/stream-arrow/twgd/internal/committer"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
@@ -19,6 +20,10 @@ type Table interface {
 	LastSeen() *Description
 	// Maintain does the maintenance that is due. Unlike the other methods, it applies Failure to its errors.
 	Maintain(context.Context) error
+	// MaintainLatest is like Maintain, but first reads the versions that other nodes have committed.
+	MaintainLatest(context.Context) error
+	// CommitOffers implements committer.Tables.Commit. It never creates or alters the table, and deletes no data file.
+	CommitOffers(context.Context, []*committer.Pending) error
 	// Current reads the current version. It returns nil if the table does not exist.
 	Current(context.Context) (Version, error)
 	// TryFit is a tablesink.TryFit for the version last seen, or else for the table that the sink would create.

@@ -75,6 +75,13 @@ func (u *Upkeep) Start(t Table, work func(context.Context) error) bool {
 	return true
 }
 
+// Started reports whether work on a table is waiting or running.
+func (u *Upkeep) Started(t Table) bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.started[t]
+}
+
 // Now waits for the background work, and calls work in its place. If ctx ends first, it cancels that work permanently.
 func (u *Upkeep) Now(ctx context.Context, work func() error) error {
 	u.Suspend(true)
