@@ -193,6 +193,7 @@ type Metrics struct {
 	sourceRepeats, sourceRefusals *prometheus.CounterVec
 	rawHeldBack, forgetOldest     *prometheus.GaugeVec
 	sourceRetained                *prometheus.GaugeVec
+	sinkConflicts                 *prometheus.CounterVec
 }
 
 // NewMetrics registers the counters.
@@ -200,6 +201,8 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 	m := &Metrics{
 		Lanes: lane.NewMetrics(reg), Recovery: recovery.NewMetrics(reg), loop: intake.NewMetrics(reg),
 
+		sinkConflicts: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "twg_sink_conflicts_total",
+			Help: "Attempts to commit to an Iceberg or Delta table that lost to another writer, and were repeated."}, []string{"stream", "sink"}),
 		sourceRepeats: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "twg_source_repeats_total",
 			Help: "Redelivered messages and retried records that were acknowledged but not stored again."}, []string{"stream"}),
 		sourceRefusals: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "twg_source_refused_requests_total",
@@ -211,7 +214,7 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		forgetOldest: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "twg_forget_oldest_request_timestamp_seconds",
 			Help: "Creation time of the oldest open twgd forget request; 0 if there is none."}, []string{"stream"}),
 	}
-	reg.MustRegister(m.sourceRepeats, m.sourceRefusals, m.sourceRetained, m.rawHeldBack, m.forgetOldest)
+	reg.MustRegister(m.sinkConflicts, m.sourceRepeats, m.sourceRefusals, m.sourceRetained, m.rawHeldBack, m.forgetOldest)
 	return m
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stream-arrow/twgd/dedupset"
 	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/committer"
 	"github.com/stream-arrow/twgd/internal/control"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/liveness"
@@ -36,13 +37,14 @@ type Options struct {
 	Shared        bool           // other nodes use the same leases, so any of them may recover any partition
 	RecoveryShare func() float64 // the part of its time that recovery may use
 
-	Peers    *liveness.View // which other nodes have failed or left; nil without a cluster
-	Notices  *notice.Board  // of changes in object stores; nil without a cluster
-	Dedup    *DedupSet      // nil without a cluster
-	Balancer *Balancer      // nil without a cluster
-	Flow     *FlowControl   // nil: the stream is never throttled
-	Host     change.Host    // nil: the stream rewrites no sink
-	Control  control.Host   // nil: the stream ignores applies
+	Peers    *liveness.View    // which other nodes have failed or left; nil without a cluster
+	Notices  *notice.Board     // of changes in object stores; nil without a cluster
+	Commits  *committer.Router // nil without a cluster
+	Dedup    *DedupSet         // nil without a cluster
+	Balancer *Balancer         // nil without a cluster
+	Flow     *FlowControl      // nil: the stream is never throttled
+	Host     change.Host       // nil: the stream rewrites no sink
+	Control  control.Host      // nil: the stream ignores applies
 
 	// Refused, if set, makes a refusal block the stream instead of ending Run. It is called after each attempt to
 	// open the stream, with an error that matches ErrRefused, or with nil if that attempt was not refused.

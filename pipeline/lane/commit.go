@@ -8,6 +8,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/avrofile"
+	"github.com/stream-arrow/twgd/internal/committer"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -29,9 +30,10 @@ func (l *Lane) commitReady(ctx context.Context, now time.Time) {
 			l.background(ctx, o, func() { o.run(ctx, limit, func(ctx context.Context) error { return l.reserve(ctx, o.load, within) }) })
 			continue
 		}
+		hint := l.hintFor(o)
 		l.background(ctx, o, func() {
 			o.run(ctx, limit, func(ctx context.Context) (err error) {
-				o.receipt, err = l.commitLoad(ctx, o.load)
+				o.receipt, err = l.commitLoad(committer.WithHint(ctx, hint), o.load)
 				return err
 			})
 		})
@@ -81,6 +83,24 @@ func (l *Lane) startCommit(u *unit, now time.Time) *commitOutcome {
 	l.resumeStalled(u.table)
 	return o
 }
+
+// hintFor tells the committer of a table whether to wait for other nodes. A table that waits for its committer gives up
+// its slot, because those nodes may have different tables in all of theirs.
+func (l *Lane) hintFor(o *commitOutcome) (hint committer.Hint) {
+	u := o.load.unit
+	if o.load.inPhase && u.failures == 0 {
+		hint.Period = l.rollAge(u)
+	}
+	if u.table != nil && !u.keepsFailing() {
+		hint.Waiting = func() { l.results <- slotOutcome{o} }
+	}
+	return hint
+}
+
+// slotOutcome frees the slot of a commit before its end.
+type slotOutcome struct{ commit *commitOutcome }
+
+func (o slotOutcome) apply(*Lane, time.Time) { o.commit.freeSlot() }
 
 // maxCommitTime bounds the doubling of commitTime.
 const maxCommitTime = 15 * time.Minute

@@ -193,6 +193,8 @@ func (l *Lane) Drained() <-chan struct{} { return l.drained }
 
 // Run fills the sink. It returns when ctx has ended and no commit is under way.
 func (l *Lane) Run(ctx context.Context) {
+	l.opt.Commits.Open()
+	defer l.opt.Commits.Close()
 	reading, stop := context.WithCancel(ctx)
 	var reader sync.WaitGroup
 	guard.Go(reading, &reader, func() { l.follow(reading) })
@@ -286,7 +288,7 @@ func (l *Lane) nextTimer(now time.Time) time.Time {
 		sooner(l.downSince.Add(l.Deadline()))
 	}
 	for u := range l.filling {
-		sooner(u.open.begun.Add(l.rollAge(u)))
+		sooner(u.open.due(l.rollAge(u)))
 		sooner(u.open.since.Add(l.rollAge(u)))
 	}
 	for _, u := range l.ready {

@@ -3,6 +3,7 @@ package lane
 import (
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/committer"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/internal/misfits"
@@ -21,6 +22,11 @@ type load struct {
 	held  int64     // bytes counted against the lane's queue
 	size  int64     // estimated bytes of its files
 	extra int64     // bytes of rejects and spans
+
+	// If other nodes write the same table, the load is closed at a phase instead of at the roll age.
+	shared  bool
+	phase   committer.Phase
+	inPhase bool // it was closed at its phase
 
 	// In a file sink:
 	partition record.Partition
@@ -103,6 +109,7 @@ func (l *Lane) loadFor(e *entry, rows *sinks.Batch, now time.Time) (*load, error
 	ld := &load{sink: sink, unit: u, begun: now, partition: u.partition, next: e.from, file: e.file,
 		queued: map[record.Partition]time.Time{}, ends: map[record.Partition]end{}}
 	ld.takes(rows.Partition, rows.Values)
+	ld.phase, ld.shared = l.opt.Commits.PhaseOf(rows.Partition.Topic)
 	l.setOpen(u, ld)
 	return ld, nil
 }

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/committer"
 	"github.com/stream-arrow/twgd/internal/control"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/migration"
@@ -54,6 +55,10 @@ type Options struct {
 	Gate *migration.Gate
 	// Session, if not nil, refuses the commits of a node that has missed a change.
 	Session *control.Session
+
+	// Commits, if not nil, tells when to close the loads of tables that other nodes write too. It takes the offers
+	// of these nodes while the lane runs.
+	Commits *committer.Group
 
 	// AdmitTopic, if not nil, is asked before each commit. A sinks.TopicError blocks only that topic.
 	AdmitTopic func(context.Context, record.Partition) error

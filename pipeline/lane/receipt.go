@@ -14,6 +14,7 @@ type commitOutcome struct {
 	reserves bool
 	slots    *slots // in which the commit runs; nil for a reservation
 	bytes    int64  // that it has taken there
+	freed    bool
 
 	receipt  sinks.Receipt
 	err      error
@@ -31,12 +32,18 @@ func (o *commitOutcome) run(ctx context.Context, limit time.Duration, f func(con
 	o.timedOut = o.err != nil && ctx.Err() != nil
 }
 
+// freeSlot frees the commit's slot, unless it has none or has done so.
+func (o *commitOutcome) freeSlot() {
+	if o.slots != nil && !o.freed {
+		o.slots.free(o.bytes)
+		o.freed = true
+	}
+}
+
 func (o *commitOutcome) apply(l *Lane, now time.Time) {
 	ld, u := o.load, o.load.unit
 	delete(l.committing, u)
-	if o.slots != nil {
-		o.slots.free(o.bytes)
-	}
+	o.freeSlot()
 	if o.reserves && o.err == nil {
 		ld.file = onlySpan(ld)
 		l.requeue(ld)

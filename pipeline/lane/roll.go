@@ -17,6 +17,14 @@ func (ld *load) full(roll sinks.Roll, endOfBatch bool) bool {
 	return roll.Rows > 0 && size.Rows >= roll.Rows || roll.Bytes > 0 && size.Out >= roll.Bytes || endOfBatch && len(ld.rejects) >= manyRejects
 }
 
+// due returns when a load is closed for its age.
+func (ld *load) due(age time.Duration) time.Time {
+	if ld.shared {
+		return ld.phase.After(ld.begun, age)
+	}
+	return ld.begun.Add(age)
+}
+
 // overdue reports whether rows of the load have been in raw for longer than the roll age. They may have waited
 // in a load of the partition's previous owner, and must not wait that long again.
 func (ld *load) overdue(now time.Time, age time.Duration) bool {
@@ -42,7 +50,10 @@ func (l *Lane) closeDue(ctx context.Context, now time.Time) {
 		case ld.partial():
 		case u.table != nil && len(u.closed) > 0: // it could not be committed yet, so it may as well grow
 			young = append(young, ld)
-		case prompt || !now.Before(ld.begun.Add(age)), caughtUp && ld.overdue(now, age):
+		case !now.Before(ld.due(age)):
+			ld.inPhase = ld.shared
+			l.closeLoad(u)
+		case prompt, caughtUp && ld.overdue(now, age):
 			l.closeLoad(u)
 		default:
 			young = append(young, ld)

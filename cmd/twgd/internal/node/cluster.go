@@ -11,8 +11,10 @@ import (
 
 	"github.com/stream-arrow/twgd/backup"
 	"github.com/stream-arrow/twgd/cluster"
+	"github.com/stream-arrow/twgd/cluster/rpc"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/fsm/settings"
+	"github.com/stream-arrow/twgd/internal/committer"
 	"github.com/stream-arrow/twgd/internal/liveness"
 	"github.com/stream-arrow/twgd/internal/notice"
 	"github.com/stream-arrow/twgd/internal/objstore"
@@ -26,6 +28,7 @@ type clusterNode struct {
 	store objstore.Bucket // backups; nil if none are configured
 	peers liveness.View
 
+	commits  committer.Router
 	notices  *notice.Board
 	balancer pipeline.Balancer
 }
@@ -45,6 +48,8 @@ func openCluster(n *Node) (_ *clusterNode, err error) {
 	o := ClusterOptions(n.cfg, n.log)
 	o.Instance, o.Found, o.Joining, o.Registerer = n.random(), n.options.Found, n.options.Join, n.registry
 	o.Answer = n.answer
+	o.Commit = p.commits.Serve
+	p.commits.Call, p.commits.MaxBody = p.callCommitter, rpc.MaxBody
 	o.Digest = n.agreement.ownSummary
 	o.Observe = func(list []cluster.ProcessStatus) {
 		n.agreement.processes.Store(&list)
@@ -143,7 +148,17 @@ func (p *clusterNode) status() (json.RawMessage, error) {
 func (p *clusterNode) coordinate(o *pipeline.Options) {
 	o.Leases, o.Shared, o.RecoveryShare = p.node.Leases(), true, p.recoveryShare
 	o.Peers, o.Notices, o.Balancer = &p.peers, p.notices, &p.balancer
+	o.Commits = &p.commits
 	o.Dedup = &pipeline.DedupSet{Proposer: p.node.Dedup(), Key: p.node.DedupKey, Stats: p.node.DedupStats, Starting: p.node.Starting, Leader: p.node.DedupLeader()}
+}
+
+// callCommitter implements committer.Router.Call.
+func (p *clusterNode) callCommitter(ctx context.Context, node string, body []byte) ([]byte, error) {
+	answer, err := p.node.CallCommit(ctx, node, body)
+	if errors.Is(err, cluster.ErrNotCalled) {
+		err = errors.Join(err, committer.ErrNotDelivered)
+	}
+	return answer, err
 }
 
 var processStates = map[cluster.ProcessState]liveness.State{
