@@ -86,6 +86,9 @@ func (c *restCatalog) execute(p *process, r request, in *http.Request, body []by
 	reply := httptest.NewRecorder()
 	in.Body = io.NopCloser(bytes.NewReader(body))
 	c.tables.ServeHTTP(reply, in)
+	if reply.Code == http.StatusConflict {
+		c.store.counts.addConflict()
+	}
 	if in.Method == http.MethodGet || reply.Code != http.StatusOK {
 		return reply
 	}

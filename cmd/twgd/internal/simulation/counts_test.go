@@ -16,8 +16,9 @@ type requestCounts struct {
 
 // tally has the counts of one period.
 type tally struct {
-	requests map[sentRequest]int
-	commits  map[string]int // by the folder of the table; compactions are not counted
+	requests  map[sentRequest]int
+	commits   map[string]int // by the folder of the table; compactions are not counted
+	conflicts int            // commits that have lost to another one
 }
 
 type sentRequest struct {
@@ -41,6 +42,12 @@ func (c *requestCounts) addCommit(folder string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.current.commits[folder]++
+}
+
+func (c *requestCounts) addConflict() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.current.conflicts++
 }
 
 // take returns the counts since the last call.

@@ -17,9 +17,9 @@ import (
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 )
 
-// trial describes a run in which one node loads a table for each of many topics.
+// trial describes a run in which one node loads a table for each of many topics, or many nodes load one table.
 type trial struct {
-	Name     string // a key of trials
+	Name     string // a key of trials or fleetTrials
 	Format   format
 	Tables   int
 	Roll     string        // the sink's option; empty for the default
@@ -57,6 +57,9 @@ streams:
 
 // runTrial creates the tables with `run --once`, with one row each, and then runs the trial's steps. It does not return.
 func (w *world) runTrial() {
+	if steps := fleetTrials[w.Trial.Name]; steps != nil {
+		w.runFleetTrial(steps)
+	}
 	w.turn.Lock()
 	l := &lake{world: w, trial: w.Trial, node: w.machines[0]}
 	var topics []string

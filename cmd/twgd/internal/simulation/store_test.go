@@ -112,6 +112,9 @@ func (s *store) create(key string, body []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	err := s.objects.Create(context.Background(), key, body)
+	if errors.Is(err, objstore.ErrExists) && deltaCommit.MatchString(key) {
+		s.counts.addConflict()
+	}
 	if err == nil && deltaCommit.MatchString(key) {
 		s.commits[key] = bytes.Clone(body)
 		if bytes.Contains(body, []byte(`"dataChange":true`)) {

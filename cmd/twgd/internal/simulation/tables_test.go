@@ -40,18 +40,24 @@ func runTrials(t *testing.T, tr trial) {
 			t.Parallel()
 			tr := tr
 			tr.Format = f
-			r := simulate(t, must(os.Executable()), scenario{Seed: *seedFlag, Nodes: 1, Latency: cloudLatency, Trial: &tr})
-			if r.Violation != nil {
-				t.Fatal(r.report())
-			}
-			for line := range strings.Lines(string(must(os.ReadFile(filepath.Join(r.job.Reports, historyFile))))) {
-				if _, figure, ok := strings.Cut(line, figureMark); ok {
-					t.Log(strings.TrimSpace(figure))
-				}
-			}
+			r := simulateTrial(t, scenario{Seed: *seedFlag, Nodes: 1, Latency: cloudLatency, Trial: &tr})
 			t.Logf("%d tables took %.1f CPU-seconds", tr.Tables, r.cpu.Seconds())
 		})
 	}
+}
+
+// simulateTrial runs a scenario that has a trial, and logs its figures.
+func simulateTrial(t *testing.T, s scenario) result {
+	r := simulate(t, must(os.Executable()), s)
+	if r.Violation != nil {
+		t.Fatal(r.report())
+	}
+	for line := range strings.Lines(string(must(os.ReadFile(filepath.Join(r.job.Reports, historyFile))))) {
+		if _, figure, ok := strings.Cut(line, figureMark); ok {
+			t.Log(strings.TrimSpace(figure))
+		}
+	}
+	return r
 }
 
 func TestManyTablesOpenTogether_Slow(t *testing.T) { runTrials(t, trial{Name: opening, Tables: 100}) }

@@ -68,7 +68,7 @@ func newWorld(j job, finish func(result)) *world {
 	w.catalog = newRESTCatalog(w.network, w.store)
 	w.reader = newReader(w.store, w.catalog)
 	w.seen = map[sighting]bool{}
-	for i := range mostNodes {
+	for i := range max(mostNodes, w.Nodes) {
 		w.machines = append(w.machines, w.newMachine(fmt.Sprint("twgd-", i), j.Disks))
 	}
 	w.laptop = w.newMachine("laptop", j.Disks)
