@@ -87,6 +87,10 @@ func (s *Stream) AwaitLoad(ctx context.Context, report func(LoadProgress)) (Load
 	return p, nil
 }
 
+// maxLoadEvery bounds the pause between two checks of a load. It grows with the time that a check takes, because that
+// of thousands of partitions would otherwise take much of the CPU.
+const maxLoadEvery = time.Second
+
 func (s *Stream) awaitRecords(ctx context.Context, report func(LoadProgress)) (LoadProgress, error) {
 	var ends map[record.Partition]int64
 	var watch stall.Watch
@@ -98,7 +102,9 @@ func (s *Stream) awaitRecords(ctx context.Context, report func(LoadProgress)) (L
 		until = until.Add(-time.Until(until) / 10) // so that a lasting backlog does not prevent maintenance
 	}
 	for {
+		began := time.Now()
 		p := s.loadProgress(limited, &ends)
+		pause := min(max(loadEvery, 10*time.Since(began)), maxLoadEvery)
 		if o, why := s.state(); o == nil && why.state == "stopped" {
 			return p, errors.New(why.reason)
 		}
@@ -114,7 +120,7 @@ func (s *Stream) awaitRecords(ctx context.Context, report func(LoadProgress)) (L
 		if !until.IsZero() && !time.Now().Before(until) {
 			return p, watch.Expired(time.Now())
 		}
-		if err := retry.Sleep(ctx, loadEvery); err != nil {
+		if err := retry.Sleep(ctx, pause); err != nil {
 			return p, err
 		}
 	}
