@@ -73,7 +73,7 @@ func (a *Agent) publish() {
 // show publishes the result of a search.
 func (a *Agent) show(ctx context.Context, f found) {
 	all := append(append([]window(nil), f.due...), f.supposed...)
-	b := Backlog{Windows: int64(len(all)), Oldest: a.oldest(ctx, all), Bytes: a.weigh(ctx, all), Lost: f.lost}
+	b := Backlog{Windows: int64(len(all)), Oldest: a.oldest(all), Bytes: a.weigh(ctx, all), Lost: f.lost}
 	for _, w := range all {
 		b.Records += w.s.Len()
 	}
@@ -101,14 +101,14 @@ const lookups = 8
 
 // oldest returns the age of the oldest window, as far as it is known. It reads only the first
 // window of each partition, and each of them once.
-func (a *Agent) oldest(ctx context.Context, all []window) (age time.Duration) {
+func (a *Agent) oldest(all []window) (age time.Duration) {
 	ages, asked := map[window]time.Time{}, 0
 	for _, w := range firsts(all) {
 		at, known := a.ages[w]
 		if !known && asked < lookups {
 			asked++
 			var err error
-			at, known, err = a.opt.Raw.Written(ctx, w.p, w.s.From)
+			at, known, err = a.opt.Raw.Written(a.dating, w.p, w.s.From)
 			known = known && err == nil
 		}
 		if known {

@@ -53,7 +53,7 @@ func (a *Agent) missingFiles(ctx context.Context, p record.Partition, raw record
 	if len(rest) == 0 {
 		return m, nil
 	}
-	old, err := a.oldUpTo(ctx, p, raw, v, rest[0])
+	old, err := a.oldUpTo(p, raw, v, rest[0])
 	if err != nil || rest[0].From >= old {
 		return m, err
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/asof"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -29,6 +30,7 @@ func (a *Agent) find(ctx context.Context) (f found, err error) {
 	f.whole = chains != nil && (a.opt.Whole == nil || a.opt.Whole())
 	maps.DeleteFunc(a.views, func(p record.Partition, _ *view) bool { _, there := chains[p]; return !there })
 	a.silent = false
+	a.dating = asof.Now(ctx)
 	partitions := slices.SortedFunc(maps.Keys(chains), record.Partition.Compare)
 	due, supposed := make([][]record.Span, len(partitions)), make([][]record.Span, len(partitions))
 	for i, p := range partitions {
@@ -86,7 +88,7 @@ func (a *Agent) missing(ctx context.Context, p record.Partition, raw record.Span
 	if len(gaps) == 0 {
 		return m, nil
 	}
-	old, err := a.oldUpTo(ctx, p, raw, v, gaps[0])
+	old, err := a.oldUpTo(p, raw, v, gaps[0])
 	if err != nil {
 		return m, err
 	}
@@ -152,7 +154,7 @@ func (a *Agent) margin() time.Duration {
 // oldUpTo returns the offset below which recovery may fill a partition that another process reads, or
 // none: everything there has been in raw for longer than its lane may take. No record is lost or
 // doubled if that is wrong, because any number of processes may write the same rows.
-func (a *Agent) oldUpTo(ctx context.Context, p record.Partition, raw record.Span, v *view, first record.Span) (int64, error) {
+func (a *Agent) oldUpTo(p record.Partition, raw record.Span, v *view, first record.Span) (int64, error) {
 	if a.opt.Abandoned(p) {
 		return raw.To, nil
 	}
@@ -160,7 +162,7 @@ func (a *Agent) oldUpTo(ctx context.Context, p record.Partition, raw record.Span
 		return min(max(v.old, v.stored), raw.To), nil
 	}
 	if !time.Now().Before(v.search) {
-		if err := a.searchOld(ctx, p, raw, v, first); err != nil {
+		if err := a.searchOld(p, raw, v, first); err != nil {
 			return 0, err
 		}
 	}
@@ -169,13 +171,28 @@ func (a *Agent) oldUpTo(ctx context.Context, p record.Partition, raw record.Span
 
 // searchOld finds this offset by the wall time of the commits, for a process that has not watched the
 // partition long enough. Commits are ordered by time, so the search continues from the last result.
-func (a *Agent) searchOld(ctx context.Context, p record.Partition, raw record.Span, v *view, first record.Span) error {
+//
+// Usually even the first missing offset is recent. No later one can then be old before it is, so the next search
+// waits until that time.
+func (a *Agent) searchOld(p record.Partition, raw record.Span, v *view, first record.Span) error {
 	now := time.Now()
-	stored, err := sinks.StoredBefore(ctx, a.opt.Raw, p, record.Span{From: max(v.stored, first.From), To: raw.To}, now.Add(-a.margin()), now)
+	limit := now.Add(-a.margin())
+	rest := record.Span{From: max(v.stored, first.From), To: raw.To}
+	at, stored, err := a.opt.Raw.Written(a.dating, p, rest.From)
 	if err != nil {
 		return err
 	}
-	v.stored, v.search = stored, now.Add(roundTime)
+	if stored && !at.Before(limit) && !at.After(now) { // a time in the future says nothing
+		v.stored = rest.From
+		v.search = now.Add(max(at.Sub(limit), roundTime))
+		return nil
+	}
+	end, err := sinks.StoredBefore(a.dating, a.opt.Raw, p, rest, limit, now)
+	if err != nil {
+		return err
+	}
+	v.stored = end
+	v.search = now.Add(roundTime)
 	return nil
 }
 
@@ -284,6 +301,6 @@ func (a *Agent) assumeCovered(ctx context.Context, p record.Partition, raw recor
 	if len(gaps) == 0 {
 		return nil, true, nil
 	}
-	old, err := a.oldUpTo(ctx, p, raw, v, gaps[0])
+	old, err := a.oldUpTo(p, raw, v, gaps[0])
 	return Windows(within(gaps, record.Span{To: old}), a.opt.Window), err == nil, err
 }

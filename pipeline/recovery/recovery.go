@@ -93,6 +93,10 @@ type Agent struct {
 	held   map[string]time.Time // leases of others, and until when to skip them
 	silent bool                 // the sink did not answer in this search, so it is not asked about the other partitions
 
+	// dating lets all calls of Raw.Written in one search share a listing of each log. Nothing else may use it,
+	// because reads under it can return erased records.
+	dating context.Context
+
 	mu        sync.Mutex
 	noted     map[record.Partition]record.SpanSet // of the sink's coverage, by the owners of the partitions
 	backlog   Backlog
