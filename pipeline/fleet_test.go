@@ -39,14 +39,13 @@ type fleetNode struct {
 	metrics    *prometheus.Registry
 	stop       func()
 
-	requests   atomic.Int64
-	listings   atomic.Int64 // of logs
-	next       atomic.Int64 // offset of each partition
-	idle       atomic.Bool  // its partitions do not grow
-	noQuorum   atomic.Bool
-	noBucket   atomic.Bool // listings fail
-	noSink     atomic.Bool // commits fail
-	sinkWrites atomic.Int64
+	requests atomic.Int64
+	listings atomic.Int64 // of logs
+	next     atomic.Int64 // offset of each partition
+	idle     atomic.Bool  // its partitions do not grow
+	noQuorum atomic.Bool
+	noBucket atomic.Bool // listings fail
+	noSink   atomic.Bool // commits fail
 }
 
 const (
@@ -176,7 +175,6 @@ func (w nodeWriter) Commit(ctx context.Context, report sinks.Report) (sinks.Rece
 	if w.node.noSink.Load() {
 		return sinks.Receipt{}, &sinks.Error{Kind: sinks.Retry, Reason: "unreachable"}
 	}
-	w.node.sinkWrites.Add(1)
 	return w.Writer.Commit(ctx, report)
 }
 

@@ -61,6 +61,9 @@ type openStream struct {
 	dropped sync.Map         // partitions of which raw has nothing left that this process has to delete
 	shared  bool             // other nodes recover too, under leases that they share
 
+	reports atomic.Bool // this node is elected to report the backlog
+	resting atomic.Bool // this node does not scan, because the reporter finds no backlog
+
 	pending atomic.Pointer[[]string] // see Status.Pending
 
 	forgetter *forget.Worker

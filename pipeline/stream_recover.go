@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/avrofile"
 	"github.com/stream-arrow/twgd/internal/control"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/period"
@@ -41,7 +42,7 @@ func (s *Stream) openRecovery(o *openStream, exclusive bool) {
 	for i, l := range o.lanes {
 		o.agents = append(o.agents, recovery.New(recovery.Options{
 			Stream: s.cfg.Name, Node: s.opt.client(), Lane: l, Sink: o.sinks[i], Raw: s.replayable(o), Chains: o.extents,
-			Whole:  func() bool { return o.chains == nil || o.chains.Whole() },
+			Whole:  func() bool { return o.chains == nil || o.resting.Load() || o.chains.Whole() },
 			Leases: s.opt.Leases, Window: int64(s.cfg.Recovery.Window),
 			Noted: func(ctx context.Context, p record.Partition) (record.SpanSet, error) {
 				return o.raw.NotedCoverage(raw.Polling(ctx), p, l.Name())
@@ -65,21 +66,6 @@ func (s *Stream) sharing(o *openStream) func(context.Context) bool {
 	}
 }
 
-// extents returns what raw has of the partitions that this node fills or recovers.
-func (o *openStream) extents(ctx context.Context) map[record.Partition]record.Span {
-	if o.chains == nil {
-		return o.intake.Assigned(ctx)
-	}
-	return o.chains.Extents(ctx)
-}
-
-// scan watches the chains in raw until ctx ends.
-func (o *openStream) scan(ctx context.Context) {
-	if o.chains != nil {
-		o.chains.Run(raw.Polling(ctx))
-	}
-}
-
 // reporterLease is how long the node that reports the backlog keeps this role after it has stopped
 // answering.
 const reporterLease = 10 * time.Second
@@ -89,8 +75,10 @@ const reporterLease = 10 * time.Second
 func (s *Stream) recover(ctx context.Context, o *openStream) {
 	var running sync.WaitGroup
 	defer running.Wait()
-	if s.opt.Recover || !o.shared {
+	if !o.shared || !s.opt.Ingest { // a recovery node has no partitions other than those that it scans
 		guard.Go(ctx, &running, func() { o.scan(ctx) })
+	} else if len(o.sharedAgents()) > 0 {
+		guard.Go(ctx, &running, func() { s.scanWhenNeeded(ctx, o) })
 	}
 	if !o.shared {
 		return
@@ -121,6 +109,8 @@ func (o *openStream) sharedAgents() (out []*recovery.Agent) {
 // reportBacklog reports the stream's backlog. Only the elected node does. It looks for gaps even if it does
 // not recover, because an autoscaler starts recovery nodes only when it sees a backlog.
 func (s *Stream) reportBacklog(ctx context.Context, o *openStream) {
+	o.reports.Store(true)
+	defer o.reports.Store(false)
 	var reporting sync.WaitGroup
 	defer reporting.Wait()
 	for _, a := range o.sharedAgents() {
@@ -129,8 +119,8 @@ func (s *Stream) reportBacklog(ctx context.Context, o *openStream) {
 			guard.Go(ctx, &reporting, func() { a.Watch(ctx) })
 		}
 	}
-	if !s.opt.Recover {
-		guard.Go(ctx, &reporting, func() { o.scan(ctx) })
+	if len(o.sharedAgents()) > 0 {
+		s.announceIdle(ctx, o)
 	}
 	<-ctx.Done() // even without agents, or the nodes would hand the role around
 }
@@ -260,8 +250,12 @@ func (s *Stream) Replay(ctx context.Context, r ReplayRequest, progress func(Repl
 
 // replaySpans returns the available offsets that a request selects.
 func (s *Stream) replaySpans(ctx context.Context, o *openStream, r ReplayRequest) (map[record.Partition]record.Span, error) {
+	partitions, err := o.replayablePartitions(ctx)
+	if err != nil {
+		return nil, err
+	}
 	spans := map[record.Partition]record.Span{}
-	for p := range o.extents(ctx) {
+	for _, p := range partitions {
 		if r.Topic != "" && p.Topic != r.Topic || r.Partition != nil && p.Number != *r.Partition {
 			continue
 		}
@@ -278,6 +272,29 @@ func (s *Stream) replaySpans(ctx context.Context, o *openStream, r ReplayRequest
 		return nil, &RequestError{Text: "this node has no such partition; `twgd status` lists its partitions"}
 	}
 	return spans, nil
+}
+
+// replayablePartitions lists the partitions that this node may replay. In a cluster it asks raw, because the scanner
+// may not be running. Like the scanner, it skips corrupt partitions, which `audit` and `verify` report.
+func (o *openStream) replayablePartitions(ctx context.Context) ([]record.Partition, error) {
+	known := o.extents(ctx)
+	partitions := slices.Collect(maps.Keys(known))
+	if !o.shared {
+		return partitions, nil
+	}
+	all, err := o.raw.Chains(ctx)
+	if err != nil && !errors.Is(err, avrofile.ErrDamaged) {
+		return nil, err
+	}
+	for _, p := range all {
+		if _, listed := known[p]; listed {
+			continue
+		}
+		if _, err := o.raw.RecentHead(ctx, p); !errors.Is(err, avrofile.ErrDamaged) {
+			partitions = append(partitions, p)
+		}
+	}
+	return partitions, nil
 }
 
 // replayAll writes all records of the spans to sink i. hide keeps their rejects out of the quarantine.

@@ -60,6 +60,22 @@ func (l *Lane) Adopt(p record.Partition) {
 	}
 }
 
+// DropAdopted undoes Adopt for all partitions that the lane does not fill, except for those in keep. Their coverage
+// is no longer polled, and is read again if they are adopted later.
+func (l *Lane) DropAdopted(keep map[record.Partition]record.Span) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for p, c := range l.mu.coverage {
+		if _, kept := keep[p]; kept || !c.live || l.fills(p) {
+			continue
+		}
+		c.live = false
+		c.known = false
+		c.overtake()
+	}
+	l.wakePutters() // Await tracks its partition again
+}
+
 // Revoked ends the work on a partition. Loads with its rows are closed early, so that its next owner
 // finds them in the sink.
 func (l *Lane) Revoked(p record.Partition) {

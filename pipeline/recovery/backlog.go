@@ -33,6 +33,22 @@ func (a *Agent) Found() bool {
 	return a.found
 }
 
+// Idle reports whether the agent's last search was recent and complete, and found nothing for any node to do.
+func (a *Agent) Idle() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return time.Since(a.idleAt) < trustedFor
+}
+
+func (a *Agent) noteIdle(idle bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.idleAt = time.Time{}
+	if idle {
+		a.idleAt = time.Now()
+	}
+}
+
 // Coverage returns what the sink has of p, as it has said itself and as the owner of p has noted. ok is
 // false until the sink has answered.
 func (a *Agent) Coverage(p record.Partition) (set record.SpanSet, ok bool) {

@@ -100,8 +100,9 @@ type Agent struct {
 	mu        sync.Mutex
 	noted     map[record.Partition]record.SpanSet // of the sink's coverage, by the owners of the partitions
 	backlog   Backlog
-	found     bool // there was a search for gaps
-	reporting bool // the metrics show backlog
+	found     bool      // there was a search for gaps
+	reporting bool      // the metrics show backlog
+	idleAt    time.Time // when the last search ended, if it was complete and found no backlog; otherwise zero
 }
 
 // New returns an agent. It does no I/O.
@@ -142,6 +143,7 @@ func (a *Agent) Watch(ctx context.Context) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.found = false // the result is no longer updated
+	a.idleAt = time.Time{}
 	return err
 }
 
@@ -162,6 +164,7 @@ func (a *Agent) run(ctx context.Context, work bool) error {
 }
 
 func (a *Agent) loop(ctx context.Context, work bool) {
+	clear(a.views) // they assume that the partitions were watched without a break
 	wait := retry.Backoff{Base: a.opt.Every, Max: 30 * time.Second}
 	for ctx.Err() == nil {
 		pause := a.opt.Every
@@ -205,16 +208,19 @@ func (a *Agent) failed(err error) {
 // windows are left, and that the next round should follow at once.
 func (a *Agent) round(ctx context.Context, work bool) (more bool, err error) {
 	if a.paused() {
+		a.noteIdle(true)
 		return false, nil
 	}
 	f, err := a.find(ctx)
+	complete := len(f.due) == 0 && len(f.supposed) == 0 && err == nil
+	a.noteIdle(complete && f.whole)
 	if f.whole {
 		a.show(ctx, f)
 	}
 	switch {
 	case !work || err != nil && destination(err):
 		return false, err
-	case len(f.due) == 0 && len(f.supposed) == 0 && err == nil:
+	case complete:
 		a.opt.Lane.Complete()
 		return false, nil
 	}

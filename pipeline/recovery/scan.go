@@ -48,13 +48,15 @@ type Scanner struct {
 
 	mu     sync.Mutex
 	chains map[record.Partition]*chain
-	looked bool // all chains of one listing have been looked up
+	looked bool      // all chains of one listing have been looked up
+	passed time.Time // when Run last completed a pass without an error
 }
 
 // chain is the last known state of one chain.
 type chain struct {
 	head  sinks.Head
 	known bool // head is known
+	stale bool // the last lookup has failed, and will be repeated
 	pause time.Duration
 	due   time.Time
 }
@@ -102,8 +104,19 @@ func (s *Scanner) Whole() bool {
 	return s.looked
 }
 
-// Run looks up chains until ctx ends.
+// Current reports whether Run has recently looked up all chains that were due, so that Extents can be trusted.
+func (s *Scanner) Current() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.looked && time.Since(s.passed) < trustedFor
+}
+
+// trustedFor is how long the result of a scanner or an agent counts as current while no newer one follows.
+const trustedFor = 3 * soon
+
+// Run looks up chains until ctx ends, and then forgets them. It may be called again after it has returned.
 func (s *Scanner) Run(ctx context.Context) error {
+	defer s.reset()
 	wait := retry.Backoff{Base: time.Second, Max: s.opt.List}
 	var listAt time.Time
 	for fault := ""; ; {
@@ -157,6 +170,20 @@ func (s *Scanner) whole() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.looked = true
+	for _, c := range s.chains {
+		if c.stale {
+			return
+		}
+	}
+	s.passed = time.Now()
+}
+
+func (s *Scanner) reset() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	clear(s.chains)
+	s.looked = false
+	s.passed = time.Time{}
 }
 
 // tell logs an error once.
@@ -211,6 +238,7 @@ func (s *Scanner) look(ctx context.Context) (unseen bool) {
 		_, read := own[p]
 		switch {
 		case read:
+			c.stale = false
 		case !c.known:
 			unseen = unseen || c.pause < seldom
 		case own != nil:
@@ -242,10 +270,12 @@ func (s *Scanner) seen(p record.Partition, head sinks.Head, err error) {
 	if c == nil {
 		return
 	}
+	c.stale = false
 	switch {
 	case errors.Is(err, avrofile.ErrDamaged):
 		c.pause = seldom
 	case err != nil:
+		c.stale = true
 		c.due = time.Now().Add(time.Second)
 		return
 	case c.known && head.Next == c.head.Next:
