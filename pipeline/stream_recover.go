@@ -113,7 +113,11 @@ func (s *Stream) reportBacklog(ctx context.Context, o *openStream) {
 	defer o.reports.Store(false)
 	var reporting sync.WaitGroup
 	defer reporting.Wait()
-	for _, a := range o.sharedAgents() {
+	for i, a := range o.agents {
+		if !o.sharesBacklog(i) {
+			guard.Go(ctx, &reporting, func() { s.opt.Metrics.Recovery.ReportEmpty(ctx, s.cfg.Name, o.lanes[i].Name()) })
+			continue
+		}
 		guard.Go(ctx, &reporting, func() { a.ReportBacklog(ctx) })
 		if !s.opt.Recover {
 			guard.Go(ctx, &reporting, func() { a.Watch(ctx) })
@@ -135,6 +139,10 @@ type BacklogStatus struct {
 	Oldest  float64 `json:"oldest_s"`
 	Working string  `json:"working"`
 	Error   string  `json:"last_error"`
+
+	// Shared is set if any node may write this backlog, so that several nodes may count the same offsets.
+	// Otherwise it covers only this node's partitions.
+	Shared bool `json:"-"`
 }
 
 // Backlog lists the sinks whose backlog this node knows.
@@ -149,7 +157,8 @@ func (s *Stream) Backlog() (out []BacklogStatus) {
 		}
 		if a.Found() {
 			b := a.Backlog()
-			out = append(out, BacklogStatus{s.cfg.Name, s.cfg.Sinks[i].Name, b.Windows, b.Records, b.Oldest.Seconds(), b.Working, b.LastError})
+			out = append(out, BacklogStatus{Stream: s.cfg.Name, Sink: s.cfg.Sinks[i].Name, Windows: b.Windows, Records: b.Records,
+				Oldest: b.Oldest.Seconds(), Working: b.Working, Error: b.LastError, Shared: true})
 		}
 	}
 	return out

@@ -267,6 +267,14 @@ func (m *Metrics) backlog(stream, sink string, b Backlog) {
 	}
 }
 
+// ReportEmpty shows an empty backlog until ctx ends. It is for a sink that recovery cannot write: an autoscaler
+// would take a missing series for an unknown backlog, and keep its nodes.
+func (m *Metrics) ReportEmpty(ctx context.Context, stream, sink string) {
+	m.backlog(stream, sink, Backlog{})
+	<-ctx.Done()
+	m.hideBacklog(stream, sink)
+}
+
 // hideBacklog removes the series, because another node reports them.
 func (m *Metrics) hideBacklog(stream, sink string) {
 	if m == nil {

@@ -31,6 +31,7 @@ const (
 	askEvents  = "events"
 	askReload  = "reload" // followed by a token
 	askStores  = "stores"
+	askBacklog = "backlog"
 	askMarker  = "marker" // followed by a stream and the marker's id
 )
 
@@ -50,6 +51,8 @@ func (n *Node) answer(ctx context.Context, question string) ([]byte, error) {
 		return n.streams.guard.answerStores()
 	case askMarker:
 		return n.streams.guard.answerMarker(ctx, arguments)
+	case askBacklog:
+		return json.Marshal(n.ownBacklog())
 	case askHistory:
 		return json.Marshal(n.history.History())
 	case askEvents:

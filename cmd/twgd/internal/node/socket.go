@@ -15,18 +15,7 @@ import (
 // commands returns the socket's commands.
 func (n *Node) commands() []admin.Command {
 	return append(n.part.commands(), []admin.Command{
-		{Name: "windows", Reads: true, Handle: func(context.Context, json.RawMessage, func(any)) (any, error) {
-			out := []pipeline.BacklogStatus{}
-			for _, s := range n.streams.all() {
-				out = append(out, s.Backlog()...)
-			}
-			for i, b := range out {
-				if c := streamNamed(n.applied().Streams, b.Stream); c != nil {
-					out[i].Stream, out[i].Sink = c.DisplayName(), c.SinkDisplayName(b.Sink)
-				}
-			}
-			return out, nil
-		}},
+		{Name: "windows", Reads: true, Handle: n.clusterBacklog},
 		{Name: "recover", Handle: func(ctx context.Context, args json.RawMessage, progress func(any)) (any, error) {
 			var r pipeline.ReplayRequest
 			s, err := n.request(args, &r, &r.Stream)
