@@ -117,7 +117,7 @@ type QuarantineConfig struct {
 
 // RecoveryConfig configures the replay from raw.
 type RecoveryConfig struct {
-	Quarantine string `yaml:"quarantine" default:"rehydrate" enum:"rehydrate|skip" doc:"Whether replays write quarantine entries. With skip, the quarantine is incomplete."`
+	Quarantine string `yaml:"quarantine" default:"rehydrate" enum:"rehydrate|skip" doc:"Whether replays write quarantine entries. Replays are twgd recover, backlogs older than the sink's deadline, and records that were in raw before the node got their partition. With skip, the quarantine is incomplete."`
 	Window     int    `yaml:"window" default:"100000" min:"1000" max:"100000000" doc:"Offsets per recovery window and per backfilled file."`
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/stream-arrow/twgd/internal/config"
+	"github.com/stream-arrow/twgd/internal/liveness"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/lease"
@@ -30,7 +31,8 @@ type countedFleet struct {
 	*peers
 	nodes      []*fleetNode
 	leaseTable leaseTable
-	ordered    bool // the sink takes rows only from the owner of a partition
+	ordered    bool                   // the sink takes rows only from the owner of a partition
+	configure  func(*pipeline.Config) // may be nil
 }
 
 type fleetNode struct {
@@ -61,7 +63,7 @@ func onFleet(t *testing.T, files bool, f func(*countedFleet)) {
 		t.Cleanup(func() { bucket.Close() })
 		s.raw = pipeline.RawConfig{To: "s3://counted", Compression: "null", Fold: config.Duration(time.Hour),
 			Flush: pipeline.FlushConfig{Bytes: 1 << 20, Records: 1000, Age: config.Duration(time.Second)}}
-		c := &countedFleet{peers: &peers{site: s}}
+		c := &countedFleet{peers: &peers{site: s, states: map[string]liveness.State{}}}
 		c.leaseTable.begun = time.Now()
 		c.leaseTable.table.Apply(0, lease.Epoch(1))
 		f(c)
@@ -202,6 +204,9 @@ func (c *countedFleet) join(edit ...func(*pipeline.Options)) *fleetNode {
 	cfg.Sinks[0].Options = fleetSinkOptions{slowTable{sink: nodeSink{erasable{c.table}, n, c.ordered}}}
 	opt := pipeline.Options{Node: name, Instance: "1", Ordinal: -1, Grace: time.Minute, Ingest: true, Recover: true, Shared: true,
 		Leases: c.leaseClient(name, &n.noQuorum), Metrics: pipeline.NewMetrics(n.metrics), Log: slog.New(slog.DiscardHandler)}
+	if c.configure != nil {
+		c.configure(cfg)
+	}
 	for _, f := range edit {
 		f(&opt)
 	}

@@ -39,6 +39,7 @@ func (s *Stream) openRecovery(o *openStream, exclusive bool) {
 			}
 		}})
 	}
+	o.rejects.replays = o.laneReplays
 	for i, l := range o.lanes {
 		o.agents = append(o.agents, recovery.New(recovery.Options{
 			Stream: s.cfg.Name, Node: s.opt.client(), Lane: l, Sink: o.sinks[i], Raw: s.replayable(o), Chains: o.extents,
@@ -51,6 +52,11 @@ func (s *Stream) openRecovery(o *openStream, exclusive bool) {
 			Weigh: o.raw.Weigh, Share: s.opt.RecoveryShare, Metrics: s.opt.Metrics.Recovery, Log: s.log.With("sink", l.Name()),
 		}))
 	}
+}
+
+// laneReplays reports whether the lane of a sink writes an offset as a replay.
+func (o *openStream) laneReplays(sink string, p record.Partition, offset int64) bool {
+	return slices.ContainsFunc(o.lanes, func(l *lane.Lane) bool { return l.Name() == sink && l.Replays(p, offset) })
 }
 
 // sharing returns how a lane learns whether all nodes recover together now; nil if they never do.
@@ -243,7 +249,7 @@ func (s *Stream) Replay(ctx context.Context, r ReplayRequest, progress func(Repl
 		out = ReplayResult{Partitions: sent.Partitions, Rows: sent.Rows, Repaired: sent.Repaired, Rejected: sent.Rejected, RejectsOnly: true}
 		err = errors.Join(err, o.rejects.loadRepairs(ctx))
 	} else {
-		out, err = s.replayAll(ctx, o, i, spans, r.Skip, progress)
+		out, err = s.replayAll(ctx, o, i, spans, r.Skip || o.rejects.hideReplayed, progress)
 	}
 	if err != nil {
 		return out, err

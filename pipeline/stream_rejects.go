@@ -35,11 +35,13 @@ type rejectLog struct {
 	quarantine   *quarantine.Quarantine
 	bucket       objstore.Bucket       // of the quarantine
 	forward      *quarantine.Forwarder // nil unless rejects also go to a topic
-	hideReplayed bool                  // keep rejects of recovery out of the quarantine
+	hideReplayed bool                  // keep rejects of replays out of the quarantine
 	origin       string                // where rejected records remain
 	notices      *notice.Board
 	topic        string // of notices about rejects, repairs and duplicates
 	log          *slog.Logger
+
+	replays func(sink string, p record.Partition, offset int64) bool // see lane.Lane.Replays
 
 	mu       sync.Mutex
 	logged   map[string]map[string]bool        // the reasons that were logged, by sink
@@ -99,6 +101,9 @@ func (r *rejectLog) report(ctx context.Context, sink string, list []sinks.Reject
 	}
 	if how.again {
 		fresh = list
+	}
+	if r.hideReplayed {
+		fresh = slices.DeleteFunc(slices.Clone(fresh), func(e sinks.Reject) bool { return r.replays(sink, e.Partition, e.Offset) })
 	}
 	if !how.hide {
 		r.quarantine.Offer(fresh, sink)

@@ -22,6 +22,8 @@ type progress struct {
 	from  int64       // offsets before it are left to recovery
 	marks marks
 
+	overdue int64 // the end of the last backlog that was older than the deadline
+
 	// behind means that there is a backlog. The reader fetches it, and no batch is taken from memory meanwhile.
 	behind bool
 	queued bool        // the partition is in Lane.mu.toRead

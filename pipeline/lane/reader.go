@@ -245,10 +245,23 @@ func (l *Lane) noteAge(ctx context.Context, p record.Partition, g *progress, off
 	if err != nil || !stored {
 		return false, err
 	}
+	overdue := time.Since(at) > l.Deadline()
 	l.mu.Lock()
 	g.marks.add(offset, at)
+	if overdue {
+		g.overdue = g.raw.To
+	}
 	l.mu.Unlock()
-	return time.Since(at) > l.Deadline() && l.shared(ctx), nil
+	return overdue && l.shared(ctx), nil
+}
+
+// Replays reports whether the lane writes an offset as a replay: raw had it before the lane got the partition, or
+// it belongs to a backlog that has exceeded the deadline.
+func (l *Lane) Replays(p record.Partition, offset int64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	g := l.mu.progress[p]
+	return g != nil && offset < max(g.taken, g.overdue)
 }
 
 // shared reports whether other nodes would fill what the lane leaves. While the cluster does not
