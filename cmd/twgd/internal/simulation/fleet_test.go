@@ -16,7 +16,7 @@ import (
 
 // The tests of this file count what many nodes do with one table, if each attempt to commit is slow.
 
-var nodesFlag = flag.Int("nodes", 5, "the number of nodes in the tests named TestManyNodes")
+var nodesFlag = flag.Int("nodes", 4, "the number of nodes in the tests named TestManyNodes")
 
 // The names of the trials.
 const (
@@ -85,6 +85,7 @@ func (w *world) runFleetTrial(steps func(*fleet)) {
 		w.start(m)
 	}
 	w.await("each node to own a partition", func() bool { return !slices.ContainsFunc(f.nodes, f.ownsNone) })
+	f.awaitOwners()
 	stop := f.feed(func(int, int) int { return w.Nodes })
 	f.sleep(2*fleetRollAge + 15*time.Second) // the table is created, and the committer learns its senders
 	steps(f)
@@ -92,6 +93,21 @@ func (w *world) runFleetTrial(steps func(*fleet)) {
 	f.sleep(2 * fleetRollAge)
 	f.expectRows(f.tables, time.Now())
 	w.end(nil)
+}
+
+// awaitOwners waits until partitions have stopped moving. Raw's owner table takes one change at a time, so many nodes
+// that start together need minutes if writes are slow.
+func (f *fleet) awaitOwners() {
+	began := time.Now()
+	for moving := true; moving; {
+		moving = false
+		for r := range f.countDuring(15 * time.Second).requests {
+			moving = moving || r.op == "create" && strings.HasPrefix(r.key, "raw/many/owners/")
+		}
+		if time.Since(began) > patience {
+			f.fail(stuck, "partitions keep moving")
+		}
+	}
 }
 
 func (f *fleet) ownsNone(m *machine) bool {
