@@ -193,7 +193,12 @@ func (s *Config) probeSink(ctx context.Context, c *SinkConfig, p Probe) (places 
 	}
 	*p.Unsampled = err == nil && ability.Of(sink).RowChecker != nil && c.Options.Typed()
 	if (err == nil && sinks.KeepsLatest(sink) || *p.Unsampled) && s.TableOf(c) == "" {
-		err = s.probeRecords(ctx, sink, c, p.Unsampled)
+		warn := func(text string) {
+			if !slices.Contains(*p.Warnings, text) {
+				*p.Warnings = append(*p.Warnings, text)
+			}
+		}
+		err = s.probeRecords(ability.WithDoubts(ctx, warn), sink, c, p.Unsampled)
 	}
 	// Missing privileges come first, because they may be the cause of the other error.
 	if checker := ability.Of(sink).AccessChecker; checker != nil {

@@ -71,7 +71,13 @@ func (f *Facts) tableEdits(k *Sink) (edits tableEdits) {
 func (f *Facts) compareTables(edits *tableEdits, old Settings, k *Sink) {
 	oldRules, unreadable := override.Parse(old[overridesKey])
 	rules, _ := override.Parse(k.Settings[overridesKey]) // this process has written it
-	for _, topic := range record.TopicNames(slices.Collect(maps.Keys(f.Raw))) {
+	topics := record.TopicNames(slices.Collect(maps.Keys(f.Raw)))
+	if len(topics) > 0 && old[overridesKey] != k.Settings[overridesKey] {
+		for _, i := range (override.Options{Rules: rules, Rename: k.Rename}).Unused(topics) {
+			edits.reasons = appendNew(edits.reasons, fmt.Sprintf("overrides[%d] applies to no topic in raw", i))
+		}
+	}
+	for _, topic := range topics {
 		name := k.Rename.Apply(topic)
 		before := old.ofTable(oldRules, name)
 		after := k.Settings.ofTable(rules, name)

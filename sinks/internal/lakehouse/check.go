@@ -2,9 +2,13 @@ package lakehouse
 
 import (
 	"context"
+	"errors"
+	"fmt"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 )
 
 // Plan implements sinks.Selective.
@@ -35,8 +39,21 @@ func (f *Front) CheckRows(ctx context.Context, b *sinks.Batch) (err error) {
 	if d := t.LastSeen(); d != nil {
 		return Failure(t, "check", f.shared.Encoder.CheckRows(d.Columns, d.Written, b, t.TryFit))
 	}
-	_, err = t.TryFit(b.Values.Shape(), false)
+	fit, err := t.TryFit(b.Values.Shape(), false)
+	if err == nil {
+		doubtPartitioning(ctx, t.Options().Terms, fit)
+	}
 	return Failure(t, "check", err)
+}
+
+// doubtPartitioning notes the columns of partition_by that a new table would lack.
+func doubtPartitioning(ctx context.Context, terms []mapping.Term, fit mapping.Fit) {
+	for _, term := range terms {
+		if _, err := mapping.Spec([]mapping.Term{term}, fit.Table, 0, 0); errors.Is(err, mapping.ErrNoSource) {
+			ability.NoteDoubt(ctx, fmt.Sprintf("partition_by names the column %s, which the sampled records of some topics lack; "+
+				"correct the name, or declare the field in decode.value.columns", term.Column))
+		}
+	}
 }
 
 // CheckKeys implements sinks.KeyChecker.

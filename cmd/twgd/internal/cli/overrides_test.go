@@ -65,10 +65,17 @@ func TestOverrideForAnotherTopicLeavesTheOnlyTableAlone_Slow(t *testing.T) {
 	m := newManyTables(t, "users_eu", "users_us")
 	untouched := m.untouched("users")
 	m.options = `, overrides: [{match: '_eu$', partition_by: [day]}]`
-	m.run(exit.Done, "apply --yes", "affects 0 of 1 tables")
+	m.run(exit.Done, "apply --yes", "overrides[0] applies to no topic in raw", "affects 0 of 1 tables")
 	untouched()
 	m.complete()
 	m.run(exit.Done, "validate --connect", `overrides[0] applies to no topic`, `such as "users"`)
+}
+
+func TestValidateWarnsOfAPartitionColumnThatANewTableWouldLack_Slow(t *testing.T) {
+	m := newManyTables(t, "a", "b")
+	m.options = `, overrides: [{match: a, partition_by: [idd]}, {match: b, partition_by: [id, day]}]`
+	m.renames = `{match: "$", replace: _new}`
+	m.run(exit.Done, "validate --connect", "partition_by names the column idd, which the sampled records of some topics lack")
 }
 
 func TestEditOfOverridesBesideAQueryRewritesOneTable_Slow(t *testing.T) {
