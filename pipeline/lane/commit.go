@@ -74,6 +74,7 @@ func (l *Lane) startCommit(u *unit, now time.Time) *commitOutcome {
 	o := &commitOutcome{load: l.takeClosed(u), err: errFault}
 	l.committing[u] = true
 	u.commitBegan = now
+	l.noteCommit(u.table, now)
 	o.reserves = l.unreserved(o.load)
 	if !o.reserves {
 		o.slots, _ = l.commitSlots(u)

@@ -509,3 +509,14 @@ func TestNewTopicsArePreparedConcurrentlyWhileKnownOnesContinue(t *testing.T) {
 		s.checkComplete()
 	})
 }
+
+func TestATableWhoseCommitHangsIsListedFirstBeforeItFails(t *testing.T) {
+	runLake(t, Options{}, []string{"a", "broken"}, func(s *lake) {
+		s.setFault(breaking(true, "commit"))
+		s.produce(1, "a", "broken")
+		time.Sleep(lakeRollAge + slowCommit + time.Second)
+		if st := s.lane.Tables()[0]; st.Name != "broken" || st.State != behind || st.Reason == "" || time.Since(st.Since) != slowCommit+time.Second {
+			t.Errorf("the first table is %+v", st)
+		}
+	})
+}

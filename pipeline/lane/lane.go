@@ -219,6 +219,7 @@ func (l *Lane) Run(ctx context.Context) {
 		select {
 		case <-l.wake:
 		case r := <-l.results:
+			l.stopped = ctx.Err() != nil // a request that was canceled for that reason is no fault
 			r.apply(l, time.Now())
 		case <-timer.C:
 		case <-done:

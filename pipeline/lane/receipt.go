@@ -43,6 +43,7 @@ func (o *commitOutcome) freeSlot() {
 func (o *commitOutcome) apply(l *Lane, now time.Time) {
 	ld, u := o.load, o.load.unit
 	delete(l.committing, u)
+	l.noteCommit(u.table, time.Time{})
 	o.freeSlot()
 	if o.reserves && o.err == nil {
 		ld.file = onlySpan(ld)

@@ -160,6 +160,9 @@ func (l *Lane) Tables() []TableStatus {
 	return all
 }
 
+// slowCommit is how long a commit may take before the status of its table mentions it.
+const slowCommit = 20 * time.Second
+
 // tableStatus returns the state of a table. The mutex is held.
 func (l *Lane) tableStatus(t *table, now time.Time) TableStatus {
 	h := t.fault()
@@ -185,6 +188,8 @@ func (l *Lane) tableStatus(t *table, now time.Time) TableStatus {
 	case l.mu.pause.settled():
 		st.State, st.Since, st.Reason, st.Diagnosis = paused, l.mu.pause.since, "", ""
 	case h.failing():
+	case !t.commitBegan.IsZero() && now.Sub(t.commitBegan) >= slowCommit:
+		st.State, st.Since, st.Reason = behind, t.commitBegan, "its commit has not finished yet"
 	case b.Lags || opening:
 		st.State, st.Reason = behind, b.fault
 	default:

@@ -17,9 +17,10 @@ import (
 //
 // The mutex guards the fields, except for those of the goroutine of Run.
 type table struct {
-	name       string
-	partitions []record.Partition // all that the lane has ever tracked, including revoked ones
-	lastCommit time.Time          // by this lane, including Backfill
+	name        string
+	partitions  []record.Partition // all that the lane has ever tracked, including revoked ones
+	commitBegan time.Time          // of the commit in progress, if the tables are independent; otherwise zero
+	lastCommit  time.Time          // by this lane, including Backfill
 
 	// The remaining fields stay zero unless the sink's tables are independent.
 
@@ -80,6 +81,15 @@ func (t *table) congested() bool { return t != nil && t.closed > maxClosed }
 
 // takesNoRows reports whether the queued batches of the table must wait. t may be nil.
 func (t *table) takesNoRows() bool { return t.congested() || t != nil && t.preparing }
+
+// noteCommit records when the commit in progress has begun, or with the zero time that it has ended. t may be nil.
+func (l *Lane) noteCommit(t *table, began time.Time) {
+	if t != nil {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		t.commitBegan = began
+	}
+}
 
 // countClosed adds to the number of loads that wait for their commit.
 func (t *table) countClosed(added int) {

@@ -131,6 +131,6 @@ func (n *Node) reopen(name, token string, run *running) bool {
 		return true
 	}
 	n.streams.replace(n.current.Streams, token, func(other string) bool { return other != name })
-	n.log.Info("stream restarted to apply a new column type or query", "stream", name, "event", true)
+	n.log.Info("stream restarted for a step of an apply or a rebuild", "stream", name, "event", true)
 	return true
 }
