@@ -52,7 +52,7 @@ const inline = 4 << 10
 // Hasher computes the ids of one partition's records. It allocates nothing per record and is not
 // safe for concurrent use.
 type Hasher struct {
-	buf    []byte // prefix, then the record's own part
+	buf    []byte // prefix, then the record's own part; it grows on demand, since most of many partitions may be idle
 	prefix int
 	stream hash.Hash
 	head   [5]byte           // a field, because a local variable would escape to the heap
@@ -61,8 +61,7 @@ type Hasher struct {
 
 // NewHasher returns a Hasher with the input that all records of p share.
 func NewHasher(p Partition) *Hasher {
-	b := make([]byte, 0, inline)
-	b = appendSized(b, p.Cluster)
+	b := appendSized(nil, p.Cluster)
 	b = appendSized(b, p.Topic)
 	b = append(b, p.TopicID[:]...)
 	b = binary.BigEndian.AppendUint32(b, uint32(p.Number))
@@ -73,7 +72,8 @@ func NewHasher(p Partition) *Hasher {
 // ID returns the id of r.
 func (h *Hasher) ID(r *Record) ID {
 	if h.prefix+identitySize(r) <= inline {
-		return compose(r.Timestamp, sha256.Sum256(appendIdentity(h.buf[:h.prefix], r)))
+		h.buf = appendIdentity(h.buf[:h.prefix], r)
+		return compose(r.Timestamp, sha256.Sum256(h.buf))
 	}
 	return compose(r.Timestamp, h.sumLong(r))
 }

@@ -144,13 +144,19 @@ func (u *upload) add(ctx context.Context, s *datafile.Spool, partition map[strin
 	return u.put(ctx, a.Path, io.NewSectionReader(s, 0, s.Tell()))
 }
 
-func (u *upload) put(ctx context.Context, key string, content io.Reader) error {
+// sized is a reader that knows its length.
+type sized interface {
+	io.Reader
+	Size() int64
+}
+
+func (u *upload) put(ctx context.Context, key string, content sized) error {
 	stage, err := u.table.store.Stage(ctx)
 	if err != nil {
 		return err
 	}
 	defer stage.Discard()
-	if _, err := io.CopyBuffer(stage, content, make([]byte, 256<<10)); err != nil {
+	if _, err := io.CopyBuffer(stage, content, make([]byte, min(1+content.Size(), 256<<10))); err != nil {
 		return err
 	}
 	u.keys = append(u.keys, key)

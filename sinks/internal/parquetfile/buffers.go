@@ -5,9 +5,12 @@ import (
 	"sync"
 )
 
-// chunkSize is small because a load may hold few rows of one of many partitions. Its minimum is
-// five chunks and a block.
-const chunkSize = 16 << 10
+// The chunks of a column grow from firstChunk to chunkSize, because a load may hold a few rows of one of a thousand
+// tables or partitions.
+const (
+	firstChunk = 256
+	chunkSize  = 16 << 10
+)
 
 // pools are shared by the loads of all sinks.
 type pools struct{ chunks, blocks, scratch sync.Pool }
@@ -39,7 +42,7 @@ type bytesColumn struct {
 
 type chunk struct {
 	data   []byte
-	pooled *[chunkSize]byte // nil if a large value has its own memory
+	pooled *[chunkSize]byte // nil for the first chunks, and if a large value has its own memory
 	levels int
 	row    bool // the first level begins a row
 }
@@ -72,6 +75,8 @@ func (c *bytesColumn) room(n int, begins bool) *chunk {
 	next := chunk{row: begins}
 	if n > chunkSize/2 {
 		next.data = make([]byte, 0, n)
+	} else if small := max(firstChunk, 2*int(c.held), 2*n); small < chunkSize/2 {
+		next.data = make([]byte, 0, small)
 	} else {
 		next.pooled = c.pools.chunks.Get().(*[chunkSize]byte)
 		next.data = next.pooled[:0]

@@ -38,12 +38,12 @@ type Encoder struct {
 	converters convert.Cache
 
 	mu      sync.Mutex
-	layouts map[layoutKey]*parquetfile.Layout
+	layouts map[layoutKey]cachedLayout
 }
 
 // NewEncoder returns an Encoder whose memory depends on the size of the sink's queue.
 func NewEncoder(o Options) *Encoder {
-	return &Encoder{Options: o, layouts: map[layoutKey]*parquetfile.Layout{}, RowGroup: min(max(o.Deps.Queue/8, 1<<20), 32<<20),
+	return &Encoder{Options: o, layouts: map[layoutKey]cachedLayout{}, RowGroup: min(max(o.Deps.Queue/8, 1<<20), 32<<20),
 		Rewriter: datafile.Rewriter{Compression: cmp.Or(o.Compression, "zstd"), Dir: o.Deps.SpoolDir, SortMemory: min(max(o.Deps.Queue/4, 8<<20), 64<<20)}}
 }
 
@@ -53,21 +53,31 @@ func Blocked(format string, args ...any) error {
 	return &sinks.Error{Kind: sinks.Blocked, Reason: err.Error(), Err: remedy.Only(err)}
 }
 
+// layoutKey identifies the layout of a topic. That is its shape, or for rows without one the columns of its table.
 type layoutKey struct {
 	shape   *column.Shape
 	columns *mapping.Table
 }
 
-// maxLayouts bounds the layouts that are kept. Each table needs one, and each change of its shape or columns brings another.
+// cachedLayout is replaced when the table gets other columns.
+type cachedLayout struct {
+	columns *mapping.Table
+	layout  *parquetfile.Layout
+}
+
+// maxLayouts bounds the layouts that are kept. Each table needs one, and each change of its shape brings another.
 const maxLayouts = 10_000
 
 // Layout returns how rows of a shape are encoded. Their field ids are set when they are committed.
 func (e *Encoder) Layout(columns *mapping.Table, shape *column.Shape) (*parquetfile.Layout, error) {
-	key := layoutKey{shape, columns}
+	key := layoutKey{shape: shape}
+	if shape == nil {
+		key.columns = columns
+	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if l := e.layouts[key]; l != nil {
-		return l, nil
+	if cached := e.layouts[key]; cached.layout != nil && cached.columns == columns {
+		return cached.layout, nil
 	}
 	options := parquetfile.Options{Compression: e.Compression, Types: parquetfile.Iceberg, IDs: columns.IDKind()}
 	if shape != nil {
@@ -83,7 +93,7 @@ func (e *Encoder) Layout(columns *mapping.Table, shape *column.Shape) (*parquetf
 	if len(e.layouts) >= maxLayouts {
 		clear(e.layouts)
 	}
-	e.layouts[key] = l
+	e.layouts[key] = cachedLayout{columns, l}
 	return l, nil
 }
 
