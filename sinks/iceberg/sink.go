@@ -15,12 +15,14 @@ package iceberg
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
 
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
 	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
+	"github.com/stream-arrow/twgd/internal/iceberg/storage"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
@@ -43,6 +45,7 @@ type Sink struct {
 	known     catalog.Service // as far as the configuration tells
 	unborn    *mapping.Table  // the columns of a table that does not exist
 
+	buckets   *storage.Files // shared by the tables
 	manifests snapshots.Cache
 }
 
@@ -64,6 +67,7 @@ func newSink(c Config, d sinks.Deps) (s *Sink, err error) {
 		return nil, err
 	}
 	s.known = c.Catalog.Known()
+	s.buckets = storage.New(storage.Options{SpoolDir: d.SpoolDir})
 	s.catalog.CreateBelow(c.Location)
 	s.unborn = s.columnsOf(nil)
 	s.share()
@@ -116,7 +120,7 @@ func (s *Sink) Coverage(ctx context.Context, p record.Partition) (record.SpanSet
 // Close stops the table maintenance and closes all connections.
 func (s *Sink) Close() error {
 	defer s.catalog.Close()
-	return s.shared.Close()
+	return errors.Join(s.shared.Close(), s.buckets.Close())
 }
 
 func (s *Sink) perTopic() bool { return strings.Contains(s.config.Table, topicVariable) }

@@ -56,7 +56,8 @@ type table struct {
 func newTable(s *Sink, name catalog.Name, options *lakehouse.TableOptions) *table {
 	t := &table{sink: s, name: name, options: options, turn: make(chan struct{}, 1), access: catalog.NewAccess(s.catalog, name)}
 	t.committedAs = name.String()
-	t.files = storage.New(storage.Options{Properties: t.access.StorageProperties, Expired: t.access.Expired, Settings: s.config.Catalog.Storage, SpoolDir: s.deps.SpoolDir})
+	t.files = storage.New(storage.Options{Properties: t.access.StorageProperties, Expired: t.access.Expired, Settings: s.config.Catalog.Storage, SpoolDir: s.deps.SpoolDir,
+		Shared: s.buckets})
 	if s.KeepsLatest() {
 		t.index = upsert.NewIndex(s.deps.SpoolDir, s.config.Target("")+" "+name.String())
 	}

@@ -28,6 +28,9 @@ type Options struct {
 	Expired  func(ctx context.Context, location, token string)
 	Settings string // the query of a bucket's URL; it overrides Properties
 	SpoolDir string
+	// Shared, if not nil, opens the buckets for which the catalog vends no credentials. The tables of a sink then share
+	// one client, with its connections and credentials. Its owner closes it.
+	Shared *Files
 }
 
 // Files accesses the files of one table. It is safe for concurrent use.
@@ -89,7 +92,11 @@ func (f *Files) request(ctx context.Context, location string, writes bool) (requ
 	settings := p.settings(properties)
 	own, _ := url.ParseQuery(f.options.Settings) // checked with the configuration
 	maps.Copy(settings, own)
-	r.bucket, err = f.open(ctx, p, bucketKey{p.bucketURL(settings), p.secret(properties) != ""})
+	key, owner := bucketKey{p.bucketURL(settings), p.secret(properties) != ""}, f
+	if !key.vended && f.options.Shared != nil {
+		owner = f.options.Shared
+	}
+	r.bucket, err = owner.open(ctx, p, key)
 	return r, err
 }
 
