@@ -219,8 +219,7 @@ func (l *Lane) Run(ctx context.Context) {
 		select {
 		case <-l.wake:
 		case r := <-l.results:
-			l.stopped = ctx.Err() != nil // a request that was canceled for that reason is no fault
-			r.apply(l, time.Now())
+			l.applyOutcomes(ctx, r)
 		case <-timer.C:
 		case <-done:
 		}
@@ -237,6 +236,21 @@ func wake(c chan struct{}) {
 
 // outcome is the result of background work. Run calls apply, which may therefore use all fields of the lane.
 type outcome interface{ apply(*Lane, time.Time) }
+
+// applyOutcomes applies an outcome and all others that are waiting. Looking for due work after each one would cost
+// more, the more tables there are.
+func (l *Lane) applyOutcomes(ctx context.Context, first outcome) {
+	l.stopped = ctx.Err() != nil // a request that was canceled for that reason is no fault
+	first.apply(l, time.Now())
+	for {
+		select {
+		case r := <-l.results:
+			r.apply(l, time.Now())
+		default:
+			return
+		}
+	}
+}
 
 // errFault is the outcome of work that has panicked.
 var errFault = errors.New("internal error")

@@ -24,12 +24,12 @@ type polls struct {
 	idle    []time.Time // when the polls of idle tables in the last minute began, the oldest first
 }
 
-// poll is a request for the coverage of some partitions of a table.
+// poll is a request for the coverage of a table. It asks about all tracked partitions, because one reading of the
+// table's metadata answers for all of them.
 type poll struct {
-	table      *table
-	partitions []record.Partition
-	idle       bool      // it counts against the budget
-	asked      time.Time // the oldest time at which the coverage of one of the partitions was read
+	table *table
+	idle  bool      // it counts against the budget
+	asked time.Time // the oldest time at which the coverage of one of the partitions was read
 }
 
 func (p *polls) running() int { return p.sound.used + p.retries.used }
@@ -92,7 +92,7 @@ func (l *Lane) duePolls(now time.Time) []poll {
 			continue
 		}
 		switch p := l.pollOf(t, connections, now); {
-		case len(p.partitions) == 0:
+		case p.table == nil:
 		case p.idle:
 			idle = append(idle, p)
 		default:
@@ -105,26 +105,26 @@ func (l *Lane) duePolls(now time.Time) []poll {
 	return append(urgent, idle[:min(len(idle), budget)]...)
 }
 
-// pollOf returns the poll that a table needs, which has no partitions if it needs none. A poll asks about all tracked
-// partitions, because one reading of the table's metadata answers for all of them. The mutex is held.
+// pollOf returns the poll that a table needs, or the zero value. The mutex is held.
 func (l *Lane) pollOf(t *table, connections int64, now time.Time) poll {
 	need := needNothing
 	if t.needsProbe || t.readFault.failing() {
 		need = needAnswer
 	}
 	p := poll{table: t, asked: now}
+	tracked := false
 	for _, partition := range t.partitions {
 		c := l.mu.coverage[partition]
 		if !c.live {
 			continue
 		}
-		p.partitions = append(p.partitions, partition)
+		tracked = true
 		need = max(need, l.needOf(partition, c, connections, now))
 		if c.asked.Before(p.asked) {
 			p.asked = c.asked
 		}
 	}
-	if need == needNothing {
+	if need == needNothing || !tracked {
 		return poll{}
 	}
 	p.idle = need == needRoutineCheck
@@ -137,11 +137,14 @@ func (l *Lane) startPoll(ctx context.Context, p poll, slots *slots, now time.Tim
 	if p.idle {
 		l.polls.idle = append(l.polls.idle, now)
 	}
+	l.mu.Lock()
+	partitions := slices.DeleteFunc(slices.Clone(p.table.partitions), func(p record.Partition) bool { return !l.mu.coverage[p].live })
+	l.mu.Unlock()
 	o := &pollOutcome{table: p.table, slots: slots, began: now, err: errFault}
 	l.background(ctx, o, func() {
-		o.err = l.askEach(ctx, p.partitions)
+		o.err = l.askEach(ctx, partitions)
 		if o.err != nil {
-			l.recall(ctx, p.partitions)
+			l.recall(ctx, partitions)
 		}
 	})
 }
