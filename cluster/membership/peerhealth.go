@@ -153,7 +153,24 @@ func (w *PeerHealth) View(now time.Duration, o LeaderView) View {
 	}
 	slices.SortFunc(v.Nodes, func(a, b Node) int { return before(&a, &b) })
 	w.markDoubtful(&v)
+	v.Unheard = w.awaitsMember(now, o)
 	return v
+}
+
+// awaitsMember reports whether a member without a role may still be running although this leader has not heard it.
+// Such a member is not in the View until its first check-in of the term.
+func (w *PeerHealth) awaitsMember(now time.Duration, o LeaderView) bool {
+	if now-w.since > ContactFor {
+		return false
+	}
+	roles := o.roles()
+	for id := range o.Rows.Members {
+		_, hasRole := roles[id]
+		if !hasRole && w.nodes[id] == nil && o.Rows.Marks[id].Intent == members.Stays && !o.Rows.Removed[id] {
+			return true
+		}
+	}
+	return false
 }
 
 // markDoubtful marks the nodes that were not heard after each waiting voter had asked to depart.

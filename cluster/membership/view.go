@@ -21,6 +21,7 @@ type View struct {
 	ReplaceAfter time.Duration // how long a silent voter is waited for; already counted into Lost and Seasoned
 	Busy         bool          // a proposal of mine is not applied yet, or nothing of my term is committed
 	NoPromotion  bool          // a promotion has just failed, so a stopping voter must not wait for one
+	Unheard      bool          // the term has just begun, and a member without a role has not checked in yet
 	Nodes        []Node        // in any order, each id once; Me among them
 }
 

@@ -218,6 +218,9 @@ func (s *voters) endTogether() (Step, bool) {
 	if s.staying > 0 || s.any(candidate) || s.any(s.couldServe) {
 		return pass()
 	}
+	if s.Unheard {
+		return wait(nil, "a node that may stay has not checked in with the new leader yet")
+	}
 	if n := s.best(func(n *Node) bool { return waitsForLeave(n) && n.Leaving }); n != nil {
 		return step(Refuse, n, "%s cannot leave permanently: no other node would remain")
 	}

@@ -106,6 +106,38 @@ func TestSteadyAndSeasonedNeedAnUnbrokenContact(t *testing.T) {
 	d.want("n4", "steady", d.node("n4").Steady, true)
 }
 
+func TestNewLeaderHearsMembersWithoutARoleBeforeTheClusterStops(t *testing.T) {
+	// stopping returns a new leader whose servers all stop, while n5 is a member without a role.
+	stopping := func() (d *desk, next func() Step) {
+		d = newDesk(t)
+		d.o.Self.Intent = members.Terminating
+		d.o.Servers = d.o.Servers[:3]
+		d.o.Rows.Members[id("n5")] = members.MemberOf(id("n5"))
+		return d, func() Step {
+			for _, name := range []string{"n2", "n3"} {
+				d.o.Rows.Marks[id(name)] = members.Mark{Intent: members.Terminating, Nonce: 7}
+				d.in(name, func(c *CheckIn) { c.Intent = members.Terminating })
+			}
+			return NextVoterChange(d.w.View(d.now, d.o))
+		}
+	}
+
+	d, next := stopping()
+	if s := next(); s.Kind != Wait || s.Rule != "4b" {
+		t.Errorf("before n5 has checked in: %v", s)
+	}
+	d.in("n5")
+	if s := next(); s.Kind != AddNonvoter || s.ID != id("n5") {
+		t.Errorf("after n5 has checked in: %v", s)
+	}
+
+	d, next = stopping()
+	d.now = ContactFor + time.Second
+	if s := next(); s.Kind != Grant || s.Rule != "4b" {
+		t.Errorf("when n5 stays silent: %v", s)
+	}
+}
+
 func TestSilentNodeIsAbsentBeforeItIsLost(t *testing.T) {
 	d := newDesk(t)
 	d.o.FailoverAfter = 30 * time.Second
