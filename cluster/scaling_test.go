@@ -281,3 +281,13 @@ func TestLastLogSurvivesAClusterThatEmptyNodesFound_Slow(t *testing.T) {
 		kept()
 	})
 }
+
+func TestStoppingNodeWaitsUntilTheLeaderListsIt(t *testing.T) {
+	others := []MemberStatus{{ServerID: "n2~b", State: "terminating", Roles: []string{"worker", "voter"}}}
+	if !waitsForOthers("n1~a", others, time.Second) {
+		t.Error("the node has decided from a list that does not include it")
+	}
+	if waitsForOthers("n1~a", others, signalsWithin) {
+		t.Error("the node waits without limit for a list that includes it")
+	}
+}

@@ -51,6 +51,10 @@ func (n *Node) outlastOthers(life context.Context, signaled time.Time) {
 // waitsForOthers reports whether me is the lowest running node, and a voter is stopping or another node
 // may be about to. all is in the order of compareMembers. Running recovery nodes do not count.
 func waitsForOthers(me string, all []MemberStatus, waited time.Duration) bool {
+	// A new leader's first answer to a node without a role does not list that node yet.
+	if !slices.ContainsFunc(all, func(m MemberStatus) bool { return m.ServerID == me }) {
+		return waited < signalsWithin
+	}
 	var running []string
 	stopping := false
 	for _, m := range all {
