@@ -33,7 +33,7 @@ func (s *Stream) forgetter(o *openStream) *forget.Worker {
 	opt.Owned, opt.Notices, opt.Log = o.stillOwned, o.notices, s.log
 	if !o.exclusive() {
 		opt.Owns = o.raw.Owns
-		opt.Logs = &forget.Logs{Raw: o.raw, Node: s.opt.Node, Committing: o.session.Committing}
+		opt.Logs = &forget.Logs{Raw: o.raw, Node: s.opt.Node, Committing: o.session.Committing, Forgotten: s.opt.Peers.Forgotten}
 	}
 	if o.relay != nil {
 		opt.Raw = relay.Empty{State: o.raw, End: o.relay.Head}

@@ -170,7 +170,7 @@ func (s *Stream) tryOpen(ctx context.Context) (_ *openStream, err error) {
 	if err := s.openRaw(ctx, o, exclusive); err != nil {
 		return nil, err
 	}
-	if o.rejects, err = s.openRejects(ctx, o.bucket, o.raw.Duplicates(), o.notices); err != nil {
+	if o.rejects, err = s.openRejects(ctx, o); err != nil {
 		return nil, err
 	}
 	if o.dedup, err = s.openDedup(o); err != nil {

@@ -308,7 +308,7 @@ func (r *rejectLog) close() error {
 }
 
 // openRejects opens the reject log beside raw, and the quarantine. It does not connect.
-func (s *Stream) openRejects(ctx context.Context, bucket objstore.Bucket, duplicates *raw.DuplicateLog, notices *notice.Board) (*rejectLog, error) {
+func (s *Stream) openRejects(ctx context.Context, o *openStream) (*rejectLog, error) {
 	view, err := objstore.Open(ctx, string(s.cfg.Quarantine.To), objstore.Options{SpoolDir: s.opt.SpoolDir, Later: true})
 	if err != nil {
 		return nil, errors.Join(errors.New("opening the quarantine"), err)
@@ -317,17 +317,19 @@ func (s *Stream) openRejects(ctx context.Context, bucket objstore.Bucket, duplic
 	if err != nil {
 		return nil, errors.Join(err, view.Close())
 	}
+	abandoned := func(ctx context.Context) (bool, error) { return o.session.Abandoned(ctx) } // the session is set later
 	return &rejectLog{
 		bucket: view, forward: forward, hideReplayed: s.cfg.Recovery.Quarantine == "skip", origin: s.cfg.origin(), log: s.log,
-		writer:     rejects.NewWriter(rejects.Options{Bucket: bucket, Stream: s.cfg.Name, Node: s.opt.Node, Instance: s.opt.Instance}),
-		index:      rejects.NewIndex(bucket, s.cfg.Name),
-		repairs:    rejects.Repairs{Bucket: bucket, Stream: s.cfg.Name},
+		writer:     rejects.NewWriter(rejects.Options{Bucket: o.bucket, Stream: s.cfg.Name, Node: s.opt.Node, Instance: s.opt.Instance}),
+		index:      rejects.NewIndex(o.bucket, s.cfg.Name),
+		repairs:    rejects.Repairs{Bucket: o.bucket, Stream: s.cfg.Name},
 		sinks:      s.cfg.SinkNames(),
-		duplicates: duplicates,
-		notices:    notices, topic: s.cfg.Name + "/_trail/",
-		quarantine: quarantine.New(quarantine.Options{Bucket: view, Stream: s.cfg.Name, Node: s.opt.client(), Budget: s.scaled(s.cfg.Quarantine.Budget), Forward: forward}),
-		logged:     map[string]map[string]bool{},
-		reported:   map[sinkPartition]*record.SpanSet{},
+		duplicates: o.raw.Duplicates(),
+		notices:    o.notices, topic: s.cfg.Name + "/_trail/",
+		quarantine: quarantine.New(quarantine.Options{Bucket: view, Stream: s.cfg.Name, Node: s.opt.client(), Budget: s.scaled(s.cfg.Quarantine.Budget),
+			Forward: forward, Outdated: abandoned}),
+		logged:   map[string]map[string]bool{},
+		reported: map[sinkPartition]*record.SpanSet{},
 	}, nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -246,4 +247,66 @@ func TestARewriteIsShownFromTheDeathOfItsProcessUntilItHasFinished(t *testing.T)
 			t.Errorf("after the rewrite, the progress is %+v", got)
 		}
 	})
+}
+
+func TestAnAbandonedRunReportsItsCommitAndRestarts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, h := newStore(), new(host)
+		opt := Options{Store: store, Host: h, Node: "a", ID: "a~1", Shared: true, Clustered: true, Changed: func(context.Context) {}, Log: slog.New(slog.DiscardHandler)}
+		s, err := Join(t.Context(), opt)
+		must(t, err)
+		leave, err := s.Enter(t.Context(), "db")
+		must(t, err)
+		time.Sleep(2 * time.Minute)
+		marked, err := store.Abandon(t.Context(), "a")
+		if !marked || err != nil {
+			t.Fatalf("marked: %v, %v", marked, err)
+		}
+		leave(true)
+		if _, err := s.Enter(t.Context(), "db"); !errors.Is(err, ErrFenced) {
+			t.Errorf("got %v, want %v", err, ErrFenced)
+		}
+		if abandoned, err := s.Abandoned(t.Context()); !abandoned || err != nil {
+			t.Errorf("abandoned: %v, %v", abandoned, err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		s.Run(ctx)
+		s.Leave(t.Context())
+		request := update(t, store, func(*State) {}).Request
+		if h.restarts.Load() == 0 || request == nil || !slices.Equal(request.Repair, []string{"db"}) {
+			t.Errorf("%d restarts, and the request is %+v", h.restarts.Load(), request)
+		}
+
+		next, err := Join(t.Context(), opt)
+		must(t, err)
+		time.Sleep(2 * time.Minute)
+		_, err = next.Enter(t.Context(), "db")
+		must(t, err)
+	})
+}
+
+func TestOnlyMembersThatLookForTheMarkAreAbandoned(t *testing.T) {
+	store := newStore()
+	for _, p := range []Presence{{ID: "new~1", Member: true}, {ID: "old~1"}, {ID: "both~1", Member: true}, {ID: "both~2"}} {
+		must(t, store.publish(t.Context(), p))
+	}
+	must(t, store.MarkFenced(t.Context(), Presence{ID: "fenced~1", Member: true}))
+	must(t, store.MarkFenced(t.Context(), Presence{ID: "fenced-old~1"}))
+	for node, want := range map[string]bool{"new": true, "fenced": true, "old": false, "both": false, "fenced-old": false} {
+		if got, err := store.Abandon(t.Context(), node); got != want || err != nil {
+			t.Errorf("%s: got %v and %v, want %v", node, got, err, want)
+		}
+	}
+	entries, err := store.Bucket.List(t.Context(), store.nodesFolder(), "", 0)
+	must(t, err)
+	var marks []string
+	for _, e := range entries {
+		if strings.HasSuffix(e.Key, abandonedSuffix) {
+			marks = append(marks, e.Key)
+		}
+	}
+	if want := []string{store.abandonedKey("fenced~1"), store.abandonedKey("new~1")}; !slices.Equal(marks, want) {
+		t.Errorf("got %q, want %q", marks, want)
+	}
 }

@@ -73,7 +73,7 @@ func (s *Session) Committing(before time.Time) bool {
 }
 
 // fenced needs the mutex.
-func (s *Session) fenced() bool { return s.opened < s.state.Fence }
+func (s *Session) fenced() bool { return s.opened < s.state.Fence || s.abandoned }
 
 // check reads the state, unless that was done or has failed recently. Concurrent commits share one reading.
 func (s *Session) check(ctx context.Context) error {
@@ -104,9 +104,13 @@ func (s *Session) refresh(ctx context.Context, within time.Duration) (changed bo
 	defer cancel()
 	began := time.Now()
 	s.mu.Lock()
-	known := s.state
+	known, checked := s.state, s.checked
 	s.mu.Unlock()
 	state, err := s.opt.Refresh(ctx, known)
+	if err != nil {
+		return false, err
+	}
+	abandoned, err := s.findMark(ctx, checked)
 	if err != nil {
 		return false, err
 	}
@@ -115,6 +119,10 @@ func (s *Session) refresh(ctx context.Context, within time.Duration) (changed bo
 	changed = state.Number > s.state.Number
 	if changed {
 		s.state = state
+	}
+	if abandoned {
+		s.abandoned = true
+		changed = true
 	}
 	if began.After(s.checked) {
 		s.checked = began
@@ -144,7 +152,7 @@ func (s *Session) reportLate(ctx context.Context) error {
 		if err := s.opt.ReportLate(ctx, sink); err != nil {
 			return err
 		}
-		s.opt.Log.Warn("rows were committed while an apply took this node for stopped; the sink is being rewritten", "sink", sink)
+		s.opt.Log.Warn("rows were committed while an apply or an erasure took this node for stopped; the sink is being rewritten", "sink", sink)
 	}
 	return nil
 }

@@ -27,6 +27,7 @@ type Presence struct {
 	Files     Files             `json:"files,omitzero"`    // what a reload would load; set while the stream has a holder
 	Revisions map[string]string `json:"revisions"`         // by sink
 	Waiting   bool              `json:"waiting,omitempty"` // a sink waits, because its revision was replaced
+	Member    bool              `json:"member,omitempty"`  // the node belongs to a cluster, and looks for the mark of Abandon
 }
 
 // Files identifies a node's configuration of one stream. It has no secrets.
@@ -74,11 +75,11 @@ func (s Store) Withdraw(ctx context.Context, id string) error {
 
 // MarkFenced deletes the presence of a node that has not answered, so that later changes do not wait for it.
 // Unstopped still lists the node, because it may be suspended in the middle of a write.
-func (s Store) MarkFenced(ctx context.Context, id string) error {
-	if err := s.Bucket.Replace(ctx, s.nodesFolder()+id+fencedSuffix, []byte("{}")); err != nil {
+func (s Store) MarkFenced(ctx context.Context, p Presence) error {
+	if err := s.Bucket.Replace(ctx, s.nodesFolder()+p.ID+fencedSuffix, encode(Presence{Version: version, Member: p.Member})); err != nil {
 		return err
 	}
-	return s.Bucket.Delete(ctx, s.nodesFolder()+id+".json")
+	return s.Bucket.Delete(ctx, s.nodesFolder()+p.ID+".json")
 }
 
 // Unstopped returns the names of the nodes that have not stopped in order: those that are present or were fenced.

@@ -69,6 +69,8 @@ type Session struct {
 	checked  time.Time            // when the last successful reading of the state began
 	doubtful map[string]time.Time // by sink: the end of a commit that may have come after a fence
 	commits  map[*time.Time]bool  // when the running ones began
+
+	abandoned bool // an erasure has stopped waiting for this run; guarded by mu
 }
 
 // Join starts a session. The node publishes its presence before it reads the state, and a holder does the reverse. So
@@ -153,7 +155,7 @@ func (s *Session) answer(ctx context.Context, state State) error {
 	}
 	host, _ := os.Hostname() // it is only compared and shown
 	p := Presence{ID: s.opt.ID, Node: s.opt.Node, Host: host, Opened: s.opened, Seen: state.Number,
-		Loaded: s.opt.Host.Loaded(), Revisions: s.opt.Revisions, Waiting: len(s.waiting) > 0}
+		Loaded: s.opt.Host.Loaded(), Revisions: s.opt.Revisions, Waiting: len(s.waiting) > 0, Member: s.opt.Clustered}
 	if state.Holder != nil {
 		p.Files = s.opt.Host.Files()
 	}
@@ -223,6 +225,9 @@ func (f *follower) interval(err error) (every time.Duration, view string) {
 func (f *follower) act(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, usualPoll)
 	defer cancel()
+	if f.isAbandoned() {
+		f.opt.Host.Restart()
+	}
 	f.mu.Lock()
 	state := f.state
 	f.mu.Unlock()
@@ -318,7 +323,12 @@ func (s *Session) Leave(ctx context.Context) {
 	}
 	ctx = context.WithoutCancel(ctx)
 	if err := s.reportLate(ctx); err != nil {
-		s.opt.Log.Error("outdated rows may have been committed after an apply; run `twgd audit --values`, and then `twgd apply`", "error", err)
+		s.opt.Log.Error("outdated rows may have been committed after an apply or an erasure; run `twgd audit --values`, and then `twgd apply`", "error", err)
+	}
+	if s.isAbandoned() {
+		ctx, cancel := context.WithTimeout(ctx, leaveWithin)
+		defer cancel()
+		_ = s.opt.Bucket.Delete(ctx, s.opt.abandonedKey(s.opt.ID)) // a mark that stays only causes another restart
 	}
 	if !s.opt.Host.Restarting() {
 		ctx, cancel := context.WithTimeout(ctx, leaveWithin)

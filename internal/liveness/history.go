@@ -15,11 +15,16 @@ var patience = [...]time.Duration{Confirm, 15 * time.Second, 30 * time.Second, t
 const (
 	forgiveAfter = 10 * time.Minute // without a report of failure; wrong verdicts then no longer count
 	rememberFor  = time.Hour        // a process that reports no longer list
+
+	// unlistedFor is how long reports must omit a node before it counts as forgotten. A new leader omits the members
+	// that have not had time to check in.
+	unlistedFor = 15 * time.Second
 )
 
 // history turns a sequence of reports into verdicts. It has no clock and does no I/O.
 type history struct {
 	reported time.Time
+	unbroken time.Time                     // since when reports have arrived without a gap
 	nodes    map[string]map[string]*record // by node and instance; "" stands for any other instance
 }
 
@@ -37,6 +42,9 @@ type record struct {
 func (h *history) update(now time.Time, report []Process) (changed bool) {
 	resumed := now.Sub(h.reported) > currentFor
 	h.reported = now
+	if resumed {
+		h.unbroken = now
+	}
 	listed := byNode(report)
 	if h.nodes == nil {
 		h.nodes = map[string]map[string]*record{}
@@ -147,6 +155,19 @@ func (h *history) verdict(now time.Time, client string) (v Verdict) {
 		return Verdict{}
 	}
 	return v
+}
+
+// forgotten reports whether all reports of the last unlistedFor have omitted a node.
+func (h *history) forgotten(now time.Time, node string) bool {
+	if now.Sub(h.reported) > currentFor || h.reported.Sub(h.unbroken) < unlistedFor {
+		return false
+	}
+	for _, r := range h.nodes[node] {
+		if h.reported.Sub(r.listed) < unlistedFor {
+			return false
+		}
+	}
+	return true
 }
 
 // failed returns the start of each current failure, by client id.

@@ -75,6 +75,16 @@ func (v *View) Of(client string) Verdict {
 	return v.history.verdict(time.Now(), client)
 }
 
+// Forgotten reports whether a node is no member of the cluster. It is false while that is unknown.
+func (v *View) Forgotten(node string) bool {
+	if v == nil {
+		return false
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.history.forgotten(time.Now(), node)
+}
+
 // Changed returns a channel that is closed when the next report changes a verdict. Call it before
 // Of, so that no change is missed. Verdicts that become Unknown for lack of reports do not close it.
 func (v *View) Changed() <-chan struct{} {

@@ -142,3 +142,27 @@ func TestOnFailureCallsOncePerAbsence(t *testing.T) {
 		}
 	})
 }
+
+func TestANodeIsForgottenOnlyAfterUnbrokenReportsWithoutIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v := new(View)
+		expect := func(when string, want bool) {
+			t.Helper()
+			if got := v.Forgotten("n1"); got != want {
+				t.Errorf("%s: got %v, want %v", when, got, want)
+			}
+		}
+		report(v, 5)
+		expect("just after the first reports", false)
+		report(v, 60, n1(Failed))
+		expect("while it is listed as failed", false)
+		report(v, 5)
+		expect("while a new leader has not heard of it", false)
+		report(v, 15)
+		expect("after that", true)
+		time.Sleep(time.Minute)
+		expect("without a quorum", false)
+		report(v, 5)
+		expect("just after the quorum has returned", false)
+	})
+}

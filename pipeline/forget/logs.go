@@ -18,7 +18,8 @@ import (
 //  2. When all nodes have answered, the folded objects are deleted, which lets the request take its last step.
 //
 // A process that does not answer may be suspended in the middle of a write. The objects then expire as usual, so that
-// the last step comes as late as possible, and the result names that process.
+// the last step comes as late as possible, and the result names that process. A node that its cluster has forgotten
+// is named too, but not waited for.
 
 // Logs is what a worker needs to delete the logs of a shared raw store.
 type Logs struct {
@@ -26,6 +27,8 @@ type Logs struct {
 	Node string // node.id
 	// Committing reports whether a commit to a sink that began before a time is still running.
 	Committing func(before time.Time) bool
+	// Forgotten, if set, reports whether a node is certainly no member of the cluster.
+	Forgotten func(node string) bool
 }
 
 const (
@@ -41,6 +44,8 @@ type purge struct {
 	retryAt  time.Time
 	answered bool
 	shown    []string
+
+	abandoned []string // the processes for which it has stopped waiting
 }
 
 // overdue reports whether each running process has had the time to answer. The wait may have begun in an earlier run.
@@ -75,11 +80,17 @@ func (w *Worker) purgeLogs(ctx context.Context, r *job) error {
 	if err != nil {
 		return err
 	}
-	if r.purge.overdue() && !slices.Equal(silent.recent, r.purge.shown) {
-		if err := w.showSilent(ctx, r, silent); err != nil {
+	if r.purge.overdue() {
+		if err := w.abandonForgotten(ctx, r, &silent); err != nil {
 			return err
 		}
-		r.purge.shown = silent.recent
+		if !slices.Equal(silent.recent, r.purge.shown) || !slices.Equal(silent.abandoned, r.purge.abandoned) {
+			if err := w.showSilent(ctx, r, silent); err != nil {
+				return err
+			}
+			r.purge.shown = silent.recent
+			r.purge.abandoned = silent.abandoned
+		}
 	}
 	if len(silent.recent) > 0 {
 		return nil

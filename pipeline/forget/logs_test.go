@@ -22,6 +22,7 @@ import (
 type member struct {
 	*desk
 	committing bool
+	forgotten  string // a node that is no member of the cluster
 }
 
 func newMember(t *testing.T, b *storetest.FaultBucket, node string, partitions ...int32) *member {
@@ -47,7 +48,8 @@ func (m *member) startWorker(node string) {
 	m.worker = forget.NewWorker(forget.Options{Stream: "s", Bucket: m.bucket, Raw: m.store, Owns: m.store.Owns,
 		Owned:      func(context.Context) map[record.Partition]record.Span { return m.store.Owned() },
 		Quarantine: func(context.Context, func(*quarantine.Row) bool) error { return nil },
-		Logs:       &forget.Logs{Raw: m.store, Node: node, Committing: func(time.Time) bool { return m.committing }}})
+		Logs: &forget.Logs{Raw: m.store, Node: node, Committing: func(time.Time) bool { return m.committing },
+			Forgotten: func(node string) bool { return node == m.forgotten }}})
 }
 
 func (m *member) bucketHas(text string) bool {
@@ -139,7 +141,7 @@ func TestErasureWaitsForAFencedNodeUntilItHasStopped(t *testing.T) {
 		present, err := nodes.Presences(t.Context())
 		a.must(err)
 		a.committing = true
-		a.must(nodes.MarkFenced(t.Context(), present[0].ID))
+		a.must(nodes.MarkFenced(t.Context(), present[0]))
 		r, err := forget.AddUpToEnds(t.Context(), bucket, a.store, "s", "", forget.Selection{Keys: [][]byte{[]byte("person-1")}})
 		a.must(err)
 		ends := func() bool {
@@ -160,6 +162,40 @@ func TestErasureWaitsForAFencedNodeUntilItHasStopped(t *testing.T) {
 			t.Error("the request waits for a node that has stopped")
 		}
 	})
+}
+
+func TestErasureNamesAForgottenNodeAndDoesNotWaitForIt(t *testing.T) {
+	for _, olderRelease := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			bucket := storetest.NewFaultBucket()
+			a := newMember(t, bucket, "a", 0, 1)
+			b := newMember(t, bucket, "b", 2)
+			a.committing = true
+			a.must(bucket.Replace(t.Context(), "s/_rebuild/nodes/a~1.json", fmt.Appendf(nil, `{"version":1,"node":"a","member":%v}`, !olderRelease)))
+			r, err := forget.AddUpToEnds(t.Context(), bucket, a.store, "s", "", forget.Selection{Keys: [][]byte{[]byte("person-1")}})
+			a.must(err)
+			ends := func() bool {
+				for range 40 {
+					a.must(a.worker.Work(t.Context()))
+					b.must(b.worker.Work(t.Context()))
+					time.Sleep(15 * time.Second)
+				}
+				r, err = forget.Get(t.Context(), bucket, "s", r.ID)
+				a.must(err)
+				return !r.Ended.IsZero()
+			}
+			if ends() {
+				t.Fatal("the request has not waited for a member")
+			}
+			b.forgotten = "a"
+			if ended := ends(); ended == olderRelease {
+				t.Fatalf("older release: %v; ended: %v", olderRelease, ended)
+			}
+			if !olderRelease && (a.bucketHas("person-1") || !slices.Equal(r.Totals.Unanswered, []string{"node a"})) {
+				t.Errorf("the result names %q, and the bucket has %q", r.Totals.Unanswered, bucket.Keys())
+			}
+		})
+	}
 }
 
 func TestResultNamesANodeThatHasNeverAnswered(t *testing.T) {

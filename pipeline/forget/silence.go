@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/control"
@@ -20,7 +21,7 @@ const abandonedLease = 48 * time.Hour
 type silence struct {
 	Version   int      `json:"version"`
 	Processes []string `json:"processes,omitempty"` // it still waits for them
-	Awaited   []string `json:"awaited,omitempty"`   // they have been in Processes at some time
+	Awaited   []string `json:"awaited,omitempty"`   // they have been in Processes at some time, or were abandoned
 
 	corrupt bool // the stored object is
 }
@@ -61,7 +62,7 @@ func (w *Worker) showSilent(ctx context.Context, r *job, silent silentProcesses)
 	if err != nil {
 		return err
 	}
-	awaited := slices.Compact(slices.Sorted(slices.Values(slices.Concat(before.awaited(silent), r.purge.shown, silent.recent))))
+	awaited := slices.Compact(slices.Sorted(slices.Values(slices.Concat(before.awaited(silent), r.purge.shown, silent.recent, silent.abandoned))))
 	return put(ctx, w.opt.Bucket, silenceKey(w.opt.Stream, r.ID), silence{Version: version, Processes: silent.recent, Awaited: awaited})
 }
 
@@ -82,6 +83,38 @@ func (w *Worker) findUnanswered(ctx context.Context, r *job) ([]string, error) {
 type silentProcesses struct {
 	all    []string
 	recent []string // those with a log or a young lease; the others were last seen days ago
+
+	abandoned []string // those that abandonForgotten has taken from recent
+}
+
+// nodePrefix precedes a node's id in the name of its process.
+const nodePrefix = "node "
+
+// abandonForgotten stops waiting for the silent nodes that the cluster has forgotten.
+func (w *Worker) abandonForgotten(ctx context.Context, r *job, silent *silentProcesses) error {
+	if w.opt.Logs.Forgotten == nil {
+		return nil
+	}
+	nodes := control.Store{Bucket: w.opt.Bucket, Stream: w.opt.Stream}
+	var awaited []string
+	for _, name := range silent.recent {
+		node, isNode := strings.CutPrefix(name, nodePrefix)
+		abandoned := isNode && w.opt.Logs.Forgotten(node)
+		if abandoned && !slices.Contains(r.purge.abandoned, name) {
+			marked, err := nodes.Abandon(ctx, node)
+			if err != nil {
+				return err
+			}
+			abandoned = marked
+		}
+		if abandoned {
+			silent.abandoned = append(silent.abandoned, name)
+		} else {
+			awaited = append(awaited, name)
+		}
+	}
+	silent.recent = awaited
+	return nil
 }
 
 func (s *silentProcesses) add(name string, recent bool) {
@@ -110,7 +143,7 @@ func (w *Worker) findSilent(ctx context.Context, r *job) (silent silentProcesses
 	for _, node := range slices.Compact(running) {
 		answered := slices.ContainsFunc(answers, func(e objstore.Entry) bool { return e.Key == dir+node+suffix })
 		if !answered {
-			silent.add("node "+node, slices.Contains(writers, node))
+			silent.add(nodePrefix+node, slices.Contains(writers, node))
 		}
 	}
 	until, err := permit.LeasedUntil(ctx, w.opt.Bucket, w.opt.Stream)

@@ -33,6 +33,9 @@ type Options struct {
 	Rand  func() float64 // for the jitter; nil means math/rand
 
 	Forward *Forwarder // also gets every reject, and is run and flushed with the quarantine; may be nil
+
+	// Outdated, if set, is called before each write. If it returns true, the rows may have been erased, and are dropped.
+	Outdated func(context.Context) (bool, error)
 }
 
 // Quarantine takes rejects from all lanes of a stream. Methods are safe for concurrent use; Run is
@@ -60,7 +63,7 @@ type Key struct {
 // Count has the rows since the process started.
 type Count struct {
 	Stored int64 // durable in the quarantine
-	Shed   int64 // left out: there was no room, or the process ended before they were stored
+	Shed   int64 // left out: there was no room, they were outdated, or the process ended before they were stored
 }
 
 // State is the current state of a quarantine.
@@ -207,11 +210,16 @@ func (q *Quarantine) flushFiles(ctx context.Context) error {
 
 // attempt tries to write the first file once, and pauses after a failure.
 func (q *Quarantine) attempt(ctx context.Context, f *file) {
-	err := f.write(ctx, &q.opt)
+	stored, err := q.store(ctx, f)
 	q.mu.Lock()
 	if err == nil {
 		q.opt.Retry.Reset()
-		q.done(f, func(n int64) Count { return Count{Stored: n} })
+		q.done(f, func(n int64) Count {
+			if !stored {
+				return Count{Shed: n}
+			}
+			return Count{Stored: n}
+		})
 	}
 	q.mu.err = err
 	q.mu.Unlock()
@@ -222,6 +230,17 @@ func (q *Quarantine) attempt(ctx context.Context, f *file) {
 	case <-ctx.Done():
 	case <-time.After(q.opt.Retry.Next(q.opt.Rand())):
 	}
+}
+
+// store writes a file, unless its rows are outdated.
+func (q *Quarantine) store(ctx context.Context, f *file) (stored bool, _ error) {
+	if q.opt.Outdated != nil {
+		outdated, err := q.opt.Outdated(ctx)
+		if outdated || err != nil {
+			return false, err
+		}
+	}
+	return true, f.write(ctx, &q.opt)
 }
 
 // done removes the first closed file and counts its rows.

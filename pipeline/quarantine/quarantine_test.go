@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -342,6 +343,28 @@ func TestDamage(t *testing.T) {
 			if !errors.Is(err, avrofile.ErrDamaged) {
 				t.Fatalf("cut at byte %d: %v", i, err)
 			}
+		}
+	})
+}
+
+func TestOutdatedRowsAreDroppedAndCounted(t *testing.T) {
+	var known atomic.Bool
+	outdated := func(context.Context) (bool, error) {
+		if !known.Load() {
+			return false, storetest.ErrFault
+		}
+		return true, nil
+	}
+	running(t, Options{Outdated: outdated}, func(t *testing.T, b *storetest.FaultBucket, q *Quarantine, _ func()) {
+		q.Offer([]sinks.Reject{reject(7, []byte("v"))}, "db")
+		time.Sleep(time.Minute)
+		if state := q.State(); state.Rows != 1 || !errors.Is(state.Err, storetest.ErrFault) {
+			t.Errorf("while it is unknown whether the row is outdated: %+v", state)
+		}
+		known.Store(true)
+		time.Sleep(time.Minute)
+		if stored, count := rows(t, b), q.Counts()[Key{"db", "sink"}]; len(stored) > 0 || count != (Count{Shed: 1}) {
+			t.Errorf("stored %v, and counted %+v", stored, count)
 		}
 	})
 }

@@ -47,9 +47,12 @@ func (l *nodeLog) confirm(ctx context.Context, number int64) error {
 	return err
 }
 
+// lateAfter is the least time for which an erasure waits for a silent process.
+const lateAfter = 2 * time.Minute
+
 // cameLate reports whether a member is a commit for afterLate. The wall clock counts, as in recheck. The mutex is held.
 func (l *nodeLog) cameLate(m *member) bool {
-	return m.edit == nil && m.held.lost && time.Since(m.block.written.Round(0)) > l.period
+	return m.edit == nil && m.held.lost && time.Since(m.block.written.Round(0)) > min(l.period, lateAfter)
 }
 
 // markFailed ends overlapping until all objects stored so far are confirmed. The mutex is held.

@@ -312,7 +312,8 @@ func (f *forgotten) state() string {
 		return "first pass complete; waiting for late writes"
 	case len(f.Silent) > 0:
 		return firstPass + "waiting for " + termtext.Line(strings.Join(f.Silent, " and ")) + ", which may be suspended in the middle of a write; " +
-			"restart it, or the request ends when raw's logs expire, after two to three raw.fold periods"
+			"restart it, or the request ends when raw's logs expire, after two to three raw.fold periods. " +
+			"For a node of a cluster, the wait also ends after cluster.replace_after, or after `twgd leave --node ID`"
 	}
 	return firstPass + "waiting for late writes and, if raw is shared or on object storage, for the nodes to delete its logs"
 }

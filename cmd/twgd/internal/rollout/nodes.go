@@ -174,7 +174,7 @@ func (s *Stream) fenceAbsent(ctx context.Context) error {
 	all, err := s.store.Presences(ctx)
 	for _, p := range all {
 		if err == nil && p.Seen < s.absent[p.ID] {
-			err = s.store.MarkFenced(ctx, p.ID) // a node that is alive publishes its presence again at the next entry
+			err = s.store.MarkFenced(ctx, p) // a node that is alive publishes its presence again at the next entry
 		}
 	}
 	clear(s.absent)

@@ -1,8 +1,11 @@
 package simulation
 
 import (
+	"encoding/json"
 	"slices"
 	"time"
+
+	"github.com/stream-arrow/twgd/internal/objstore"
 )
 
 func killNode(o *operator) {
@@ -42,6 +45,37 @@ func forgetDuringUpload(o *operator) {
 			o.sleep(150 * time.Second)
 		})
 	})
+}
+
+// forgetWithoutNode erases people while a node is suspended in an upload, and follows the advice to remove that node
+// from the cluster. The node resumes after the request has ended.
+func forgetWithoutNode(o *operator) {
+	m := o.machines[o.Nodes-1]
+	o.within(2*time.Minute, m.node.holdRequests(request.publishesRows).caught.Load)
+	m.leaving = true
+	o.suspend(m, func() {
+		o.sleep(30 * time.Second)
+		for range 6 {
+			forgetKey(o)
+		}
+		o.insist(m.name+" to be removed", func() bool { return o.twgd(o.machines[0], "leave --node "+m.name) == 0 })
+		// The model is not told that the requests have ended, because the upload may bring rows back until the sink is rewritten.
+		if !o.within(10*time.Minute, func() bool { return len(o.store.listOpenErasures()) == 0 }) {
+			o.fail(stuck, "an erasure waits for %v, which has left the cluster", m)
+		}
+	})
+	o.within(terminationGrace, func() bool { return m.node == nil })
+	o.stop(m)
+	m.leaving = false
+	o.start(m)
+	o.insist("late rows to be repaired", func() bool { return o.twgd(o.machines[0], "plan --check") == 0 })
+}
+
+func (s *store) listOpenErasures() (open []objstore.Entry) {
+	for _, stream := range streams {
+		open = append(open, s.list("raw/"+stream+"/_forget/open/")...)
+	}
+	return open
 }
 
 // suspend stops a node until meanwhile returns.
@@ -96,6 +130,27 @@ func scale(o *operator) {
 			o.leave(m)
 		}
 	}
+}
+
+// replaceVoter adds a standby, and kills a voter until the standby has its vote. The standby leaves afterwards.
+func replaceVoter(o *operator) {
+	spare := o.machines[o.Nodes]
+	o.holding(spare.name, func() {
+		o.start(spare)
+		o.sleep(20 * time.Second)
+		o.disturb(func(m *machine) {
+			o.kill(m)
+			o.note("%v has taken over a vote: %v", spare, o.within(time.Minute, func() bool { return o.votes(spare) }))
+			o.start(m)
+		})
+		o.leave(spare)
+	})
+}
+
+// votes reports whether a node calls itself a voter.
+func (w *world) votes(m *machine) bool {
+	var status struct{ Node struct{ Roles []string } }
+	return json.Unmarshal(w.query(m, "status"), &status) == nil && slices.Contains(status.Node.Roles, "voter")
 }
 
 func (w *world) leave(m *machine) {

@@ -60,6 +60,12 @@ func TestSeeds_Slow(t *testing.T) {
 	}
 }
 
+func TestErasureEndsOnceASilentNodeHasLeft_Slow(t *testing.T) {
+	t.Parallel()
+	expectNoViolation(t, scenario{Seed: *seedFlag, Nodes: 3, Shifts: 1, Shift: 10 * time.Second, Gap: 10 * time.Second, Traffic: 3 * time.Second,
+		Actions: []string{"forget without a node"}})
+}
+
 // Heartbeats make uninterrupted days too slow for a cluster.
 func TestOneNodeRunsForDaysWithDefaultIntervals_Slow(t *testing.T) {
 	t.Parallel()
