@@ -19,6 +19,9 @@ func (s *Stream) shareCommits(ctx context.Context, o *openStream, name string, s
 	if o.shared && s.opt.Commits != nil && o.session != nil {
 		opt.Router, opt.Node = s.opt.Commits, s.opt.Node
 		opt.Revision, opt.Opened = o.session.Revision(name), o.session.Opened()
+		opt.Failed = func(table string, err error) {
+			s.log.Warn("the shared commit has failed, so each node commits its own rows", "sink", name, "table", table, "error", err)
+		}
 		opt.Owners = o.ownerNodes
 		opt.Gone = func(node string) bool { return s.opt.Peers.Of(node).Gone() }
 		opt.Enter = func(ctx context.Context, opened int64) (func(bool), error) {

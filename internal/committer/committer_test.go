@@ -32,6 +32,8 @@ type fleet struct {
 	maintained []string // nodes
 	entered    int      // commits that were admitted and have not ended
 	fenced     bool
+	broken     error   // of all commits
+	failures   []error // that were reported
 }
 
 type commitRecord struct {
@@ -53,7 +55,7 @@ func newFleet(t *testing.T, nodes int, replica bool) *fleet {
 		router := &Router{Call: f.deliver, MaxBody: 4 << 10}
 		f.routers[nodeName(i)] = router
 		g := New(t.Context(), Options{Stream: "s", Sink: "lake", Revision: "1", Router: router, Node: nodeName(i),
-			Owners: func() (map[record.Partition]string, int64) { return owners, 1 }, Gone: f.isGone, Enter: f.enter}, fleetTables{f, nodeName(i)}, replica)
+			Owners: func() (map[record.Partition]string, int64) { return owners, 1 }, Gone: f.isGone, Enter: f.enter, Failed: f.noteFailure}, fleetTables{f, nodeName(i)}, replica)
 		g.Open()
 		t.Cleanup(g.Close)
 		f.groups = append(f.groups, g)
@@ -65,6 +67,12 @@ func (f *fleet) isGone(node string) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.gone[node]
+}
+
+func (f *fleet) noteFailure(_ string, err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.failures = append(f.failures, err)
 }
 
 func (f *fleet) enter(context.Context, int64) (func(bool), error) {
@@ -142,6 +150,9 @@ type fleetTables struct {
 func (fleetTables) Name(string) string { return oneTable }
 
 func (f fleetTables) Commit(ctx context.Context, _ string, offers []*Pending) error {
+	if f.broken != nil {
+		return f.broken
+	}
 	for _, o := range offers {
 		o.Named = true
 	}
@@ -383,5 +394,15 @@ func FuzzServe(f *testing.F) {
 				t.Errorf("the answer is %+v: %v", answer, err)
 			}
 		})
+	})
+}
+
+func TestTheCommitterReportsAFailedCommit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleet(t, 3, false)
+		f.broken = errors.New("access denied")
+		if r := f.send(t.Context(), f.sender(), period); r.Outcome != Refused || !slices.Equal(f.failures, []error{f.broken}) {
+			t.Errorf("the sender gets %+v, and the committer reports %v", r, f.failures)
+		}
 	})
 }

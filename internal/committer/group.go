@@ -24,6 +24,8 @@ type Options struct {
 	Revision string
 	// Conflict is called for each commit that has lost to another writer. It may be nil.
 	Conflict func()
+	// Failed is called with the error of a commit of offers. Their senders then commit for themselves. It may be nil.
+	Failed func(table string, err error)
 
 	// The remaining fields are unset if no other node shares the stream.
 

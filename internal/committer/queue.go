@@ -179,7 +179,11 @@ func (g *Group) commitAll(topic string, offers []*Pending) {
 		})
 		defer stop()
 	}
-	if len(offers) > 0 && ctx.Err() == nil {
-		_ = g.tables.Commit(ctx, topic, offers) // each sender meets the error itself when it commits without the committer
+	if len(offers) == 0 || ctx.Err() != nil {
+		return
+	}
+	err := g.tables.Commit(ctx, topic, offers)
+	if err != nil && ctx.Err() == nil && g.opt.Failed != nil {
+		g.opt.Failed(g.tables.Name(topic), err)
 	}
 }
