@@ -25,11 +25,14 @@ type rollout struct {
 }
 
 // startRollout forms a cluster of a release, and returns it with that release's program.
-func startRollout(t *testing.T, release string) (_ *rollout, old string) {
+func startRollout(t *testing.T, release string, edits ...func(*fleet.Options, *harness.Stream)) (_ *rollout, old string) {
 	old, err := servers.Release(t.Context(), release)
 	harness.Must(t, err)
 	stream := fleet.NewStream(t, suite, 3)
 	o := fleet.Options{Program: old, Nodes: 3, Backup: map[string]any{"to": suite.Bucket(t, "backups")}}
+	for _, edit := range edits {
+		edit(&o, &stream.Config)
+	}
 	stream.Attach(&o)
 	f := fleet.New(t, o)
 	f.Form()
