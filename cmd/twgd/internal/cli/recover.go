@@ -16,9 +16,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
 	"github.com/stream-arrow/twgd/internal/admin"
 	"github.com/stream-arrow/twgd/internal/period"
 	"github.com/stream-arrow/twgd/internal/plural"
+	"github.com/stream-arrow/twgd/internal/termtext"
 	"github.com/stream-arrow/twgd/pipeline"
 )
 
@@ -85,7 +87,10 @@ func (prog *Program) recoverCommand() *cobra.Command {
 }
 
 func showWindows(cmd *cobra.Command, c *admin.Client, stream string) error {
-	body, err := c.Call(cmd.Context(), "windows", struct{}{}, nil)
+	body, err := call(cmd.Context(), c, "windows", struct{}{}, func(u node.Unanswered) {
+		fmt.Fprintf(cmd.ErrOrStderr(), "warning: the backlog of node %s is not included, because it is unreachable or runs an earlier release: %s\n",
+			termtext.Line(u.Node), termtext.Line(u.Error))
+	})
 	if err != nil {
 		return err
 	}

@@ -26,13 +26,21 @@ func (n *Node) ownBacklog() (out []backlogAnswer) {
 	return out
 }
 
+// Unanswered names a node whose backlog is unknown. It is a progress step of the command windows.
+type Unanswered struct {
+	Node  string `json:"node"`
+	Error string `json:"error"`
+}
+
 // clusterBacklog returns the backlog of each sink, as far as the nodes that answer know it.
-func (n *Node) clusterBacklog(ctx context.Context, _ json.RawMessage, _ func(any)) (any, error) {
+func (n *Node) clusterBacklog(ctx context.Context, _ json.RawMessage, progress func(any)) (any, error) {
 	answers := map[string][]backlogAnswer{}
 	askAll(ctx, n, askBacklog, func(node string, answer []backlogAnswer, err error) {
-		if err == nil {
-			answers[node] = answer
+		if err != nil {
+			progress(Unanswered{node, err.Error()})
+			return
 		}
+		answers[node] = answer
 	})
 	streams := n.applied().Streams
 	out := mergeBacklogs(answers)

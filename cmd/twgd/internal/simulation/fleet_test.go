@@ -175,6 +175,7 @@ func checkAppenders(f *fleet) {
 	f.kill(committers[0])
 	killed.release()
 	f.store.counts.take()
+	f.expectRecoverToName(committers[0])
 	f.sleep(30 * time.Second)
 	counts = f.store.counts.take()
 	f.figure("after the committer was killed: %d commits and %d conflicts in 30 s", counts.commits[f.tables[0].Folder()], counts.conflicts)
@@ -182,6 +183,16 @@ func checkAppenders(f *fleet) {
 		f.fail(stuck, "no node has committed since the committer was killed")
 	}
 	f.sleep(fleetRollAge) // its partition moves
+}
+
+// expectRecoverToName checks that the backlog is not presented as complete while a node is dead.
+func (f *fleet) expectRecoverToName(dead *machine) {
+	asked := f.nodes[slices.IndexFunc(f.nodes, func(m *machine) bool { return m != dead })]
+	c := f.launch(asked, nil, "recover")
+	c.wait()
+	if c.code != 0 || !strings.Contains(c.output, "the backlog of node "+dead.name+" is not included") {
+		f.fail(falseAlarm, "recover has exited with %d, and does not name %v", c.code, dead)
+	}
 }
 
 func TestManyNodesTakeTurnsWithAReplica_Slow(t *testing.T) { runFleetTrials(t, replicating) }
