@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,6 +42,13 @@ func (s *Stream) openRecovery(o *openStream, exclusive bool) {
 	}
 	o.rejects.replays = o.laneReplays
 	for i, l := range o.lanes {
+		var owners func() map[record.Partition]string
+		if o.lendsBacklog(i) {
+			owners = func() map[record.Partition]string {
+				nodes, _ := o.ownerNodes()
+				return nodes
+			}
+		}
 		o.agents = append(o.agents, recovery.New(recovery.Options{
 			Stream: s.cfg.Name, Node: s.opt.client(), Lane: l, Sink: o.sinks[i], Raw: s.replayable(o), Chains: o.extents,
 			Whole:  func() bool { return o.chains == nil || o.resting.Load() || o.chains.Whole() },
@@ -48,7 +56,7 @@ func (s *Stream) openRecovery(o *openStream, exclusive bool) {
 			Noted: func(ctx context.Context, p record.Partition) (record.SpanSet, error) {
 				return o.raw.NotedCoverage(raw.Polling(ctx), p, l.Name())
 			},
-			Orphans: o.raw, Unattended: o.owners.Unattended, Abandoned: o.owners.Abandoned,
+			Orphans: o.raw, Unattended: o.owners.Unattended, Abandoned: o.owners.Abandoned, Owners: owners,
 			Weigh: o.raw.Weigh, Share: s.opt.RecoveryShare, Metrics: s.opt.Metrics.Recovery, Log: s.log.With("sink", l.Name()),
 		}))
 	}
@@ -83,14 +91,14 @@ func (s *Stream) recover(ctx context.Context, o *openStream) {
 	defer running.Wait()
 	if !o.shared || !s.opt.Ingest { // a recovery node has no partitions other than those that it scans
 		guard.Go(ctx, &running, func() { o.scan(ctx) })
-	} else if len(o.sharedAgents()) > 0 {
+	} else if o.usesRecovery() {
 		guard.Go(ctx, &running, func() { s.scanWhenNeeded(ctx, o) })
 	}
 	if !o.shared {
 		return
 	}
-	if s.opt.Recover {
-		for _, a := range o.sharedAgents() {
+	for i, a := range o.agents {
+		if s.recovers(o, i) {
 			guard.Go(ctx, &running, func() { a.Run(withReplay(ctx, replay{hide: o.rejects.hideReplayed})) })
 		}
 	}
@@ -101,6 +109,29 @@ func (s *Stream) recover(ctx context.Context, o *openStream) {
 // sharesBacklog reports whether all nodes recover sink i. Otherwise the owner of a partition does.
 func (o *openStream) sharesBacklog(i int) bool {
 	return o.shared && o.relay == nil && !o.lanes[i].InOrder() && !o.replicas.has(o.lanes[i])
+}
+
+// lendsBacklog reports whether recovery nodes may borrow whole partitions of sink i from their owners. That needs an
+// ordered table that any node can append to.
+func (o *openStream) lendsBacklog(i int) bool {
+	traits := o.sinks[i].Traits()
+	return o.shared && o.relay == nil && traits.Ordered && traits.Replays && !sinks.KeepsLatest(o.sinks[i]) && !o.replicas.has(o.lanes[i])
+}
+
+// usesRecovery reports whether other nodes than a partition's owner may write some sink.
+func (o *openStream) usesRecovery() bool {
+	for i := range o.agents {
+		if o.sharesBacklog(i) || o.lendsBacklog(i) {
+			return true
+		}
+	}
+	return false
+}
+
+// recovers reports whether this node writes windows of sink i. A node that reads a source borrows no partitions,
+// because it has its own.
+func (s *Stream) recovers(o *openStream, i int) bool {
+	return s.opt.Recover && (o.sharesBacklog(i) || o.lendsBacklog(i) && !s.opt.Ingest)
 }
 
 func (o *openStream) sharedAgents() (out []*recovery.Agent) {
@@ -120,12 +151,12 @@ func (s *Stream) reportBacklog(ctx context.Context, o *openStream) {
 	var reporting sync.WaitGroup
 	defer reporting.Wait()
 	for i, a := range o.agents {
-		if !o.sharesBacklog(i) {
+		if !o.sharesBacklog(i) && !o.lendsBacklog(i) {
 			guard.Go(ctx, &reporting, func() { s.opt.Metrics.Recovery.ReportEmpty(ctx, s.cfg.Name, o.lanes[i].Name()) })
 			continue
 		}
 		guard.Go(ctx, &reporting, func() { a.ReportBacklog(ctx) })
-		if !s.opt.Recover {
+		if !s.recovers(o, i) {
 			guard.Go(ctx, &reporting, func() { a.Watch(ctx) })
 		}
 	}
@@ -159,9 +190,11 @@ func (s *Stream) Backlog() (out []BacklogStatus) {
 	}
 	for i, a := range o.agents {
 		if b := o.lanes[i].Status(); !o.sharesBacklog(i) && b.Behind.Known {
-			out = append(out, BacklogStatus{Stream: s.cfg.Name, Sink: b.Name, Records: b.Behind.Records, Oldest: b.Behind.Age.Seconds(), Error: b.Reason})
+			work := a.Backlog() // on a borrowed partition, whose offsets the owner counts
+			out = append(out, BacklogStatus{Stream: s.cfg.Name, Sink: b.Name, Records: b.Behind.Records, Oldest: b.Behind.Age.Seconds(),
+				Working: work.Working, Error: cmp.Or(b.Reason, work.LastError)})
 		}
-		if a.Found() {
+		if a.Found() && !o.lendsBacklog(i) {
 			b := a.Backlog()
 			out = append(out, BacklogStatus{Stream: s.cfg.Name, Sink: s.cfg.Sinks[i].Name, Windows: b.Windows, Records: b.Records,
 				Oldest: b.Oldest.Seconds(), Working: b.Working, Error: b.LastError, Shared: true})

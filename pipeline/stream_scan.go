@@ -79,7 +79,7 @@ func (s *Stream) scanWhileNeeded(ctx context.Context, o *openStream) {
 // checkScanNeeded reports whether this node must scan now, and updates o.resting.
 func (s *Stream) checkScanNeeded(ctx context.Context, o *openStream) bool {
 	reports := o.reports.Load()
-	helps := s.opt.Recover && !reports
+	helps := s.opt.Recover && !reports && len(o.sharedAgents()) > 0
 	resting := helps && s.reporterIsIdle(ctx)
 	o.resting.Store(resting)
 	return reports || helps && !resting

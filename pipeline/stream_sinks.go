@@ -104,6 +104,12 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 		Values:       values, Table: o.tables.Tap(c.Name), NotDurable: c.relaxed, Misfits: o.misfits, Traces: s.opt.Traces,
 		SkipsIDs: sync.OnceValue(func() bool { return skipsIDs(o.sinks, values) }), Gate: gate, Session: o.session, Metrics: s.opt.Metrics.Lanes, Log: s.log,
 	}
+	if traits.Ordered {
+		i := len(o.lanes)
+		options.Lent = func(ctx context.Context, p record.Partition) bool {
+			return o.lendsBacklog(i) && o.agents[i].Borrowed(ctx, p)
+		}
+	}
 	options.Commits = s.shareCommits(ctx, o, c.Name, sink)
 	if err := s.holdFormerTable(ctx, o.bucket, c, &options); err != nil {
 		return err

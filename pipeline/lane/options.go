@@ -46,6 +46,8 @@ type Options struct {
 	WriteOnly bool
 	// Ordered says that the sink has sinks.Traits.Ordered. Shared must then be nil.
 	Ordered bool
+	// Lent, if not nil, reports whether a recovery node is writing the backlog of a partition to an ordered sink.
+	Lent func(context.Context, record.Partition) bool
 
 	// Admit, if not nil, is asked before the sink gets its first rows of a partition. An error keeps them in raw.
 	Admit func(context.Context, record.Partition) error

@@ -23,6 +23,7 @@ type progress struct {
 	marks marks
 
 	overdue int64 // the end of the last backlog that was older than the deadline
+	loan    loan
 
 	// behind means that there is a backlog. The reader fetches it, and no batch is taken from memory meanwhile.
 	behind bool
@@ -81,6 +82,7 @@ func (l *Lane) review(p record.Partition) {
 		return
 	}
 	g.behind, g.refused, g.file = false, false, record.Span{}
+	g.loan = loan{}
 }
 
 // fallBehind leaves p to the reader. The mutex is held.

@@ -209,12 +209,16 @@ func (l *Lane) nextSection(ctx context.Context, p record.Partition, g *progress)
 	if !s.span.Empty() {
 		return s, nil
 	}
-	switch old, err := l.noteAge(ctx, p, g, gap.From); {
+	switch overdue, err := l.noteAge(ctx, p, g, gap.From); {
 	case err != nil:
 		l.passOver(p, g, record.Span{From: gap.From, To: gap.From}, err)
 		return section{}, err
-	case old:
+	case overdue && l.shared(ctx):
 		return section{}, l.leaveToRecovery(ctx, p, g, gap)
+	case overdue:
+		if err := l.skipIfLent(ctx, p, g, gap.From); err != nil {
+			return section{}, err
+		}
 	}
 	l.mu.Lock()
 	released := l.mu.released
@@ -238,21 +242,21 @@ func (l *Lane) nextSection(ctx context.Context, p record.Partition, g *progress)
 	return s, nil
 }
 
-// noteAge records when raw stored an offset, from which the age of the backlog is computed. old means that the
-// offset should be left to recovery.
-func (l *Lane) noteAge(ctx context.Context, p record.Partition, g *progress, offset int64) (old bool, err error) {
+// noteAge records when raw stored an offset, from which the age of the backlog is computed. overdue means that
+// the offset is older than the deadline.
+func (l *Lane) noteAge(ctx context.Context, p record.Partition, g *progress, offset int64) (overdue bool, err error) {
 	at, stored, err := l.opt.Raw.Written(ctx, p, offset)
 	if err != nil || !stored {
 		return false, err
 	}
-	overdue := time.Since(at) > l.Deadline()
+	overdue = time.Since(at) > l.Deadline()
 	l.mu.Lock()
 	g.marks.add(offset, at)
 	if overdue {
 		g.overdue = g.raw.To
 	}
 	l.mu.Unlock()
-	return overdue && l.shared(ctx), nil
+	return overdue, nil
 }
 
 // Replays reports whether the lane writes an offset as a replay: raw had it before the lane got the partition, or

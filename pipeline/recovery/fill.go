@@ -28,9 +28,15 @@ const windowLease = 30 * time.Second
 // heldFor is how long an agent skips a window that another has leased.
 const heldFor = 5 * time.Second
 
+// windowLeasePrefix precedes the name of a window in that of its lease.
+const windowLeasePrefix = "window/"
+
 // claimName returns the name of a window's lease. For file sinks a window is a file range or a
-// cell, which is the same for all agents.
+// cell, which is the same for all agents. The windows of an ordered sink share one lease for each partition.
 func (a *Agent) claimName(w window) string {
+	if a.opt.Owners != nil {
+		return a.partitionClaim(w.p)
+	}
 	grid := a.opt.Window
 	if a.opt.Lane.Ranges() != nil {
 		grid = 0
@@ -55,7 +61,7 @@ func (a *Agent) fill(ctx context.Context, w window, again bool) (bool, error) {
 	name := a.claimName(w)
 	asking, cancel := context.WithTimeout(ctx, leaseTimeout)
 	defer cancel()
-	claim, ok, err := a.opt.Leases.Try(asking, "window/"+name, windowLease)
+	claim, ok, err := a.opt.Leases.Try(asking, windowLeasePrefix+name, windowLease)
 	switch {
 	case err != nil:
 		return false, fmt.Errorf("%w: %w", errClaims, err)

@@ -46,7 +46,11 @@ func (a *Agent) find(ctx context.Context) (f found, err error) {
 		f.whole = f.whole && !m.unknown
 	}
 	f.due, f.supposed = inTurns(partitions, due), inTurns(partitions, supposed)
-	apartFrom(f.due, a.opt.Node, a.claimName)
+	if a.opt.Owners != nil {
+		f.due, f.supposed = a.inSequence(f, chains)
+	} else {
+		apartFrom(f.due, a.opt.Node, a.claimName)
+	}
 	return f, err
 }
 

@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -87,5 +88,21 @@ func TestSightings(t *testing.T) {
 		if len(s.seen) > 9 {
 			t.Fatalf("%d sightings are kept", len(s.seen))
 		}
+	}
+}
+
+func TestEachOwnerKeepsOneOfItsPartitions(t *testing.T) {
+	partition := func(n int32) record.Partition { return record.Partition{Topic: "orders", Number: n} }
+	owners := map[record.Partition]string{}
+	for n, node := range []string{"a", "a", "b", "a", "b", "c", "a"} {
+		owners[partition(int32(n))] = node
+	}
+	var behind []window
+	for _, n := range []int32{6, 5, 4, 3, 2, 1} { // 0 has no backlog
+		behind = append(behind, window{p: partition(n)})
+	}
+	got := slices.SortedFunc(maps.Keys(lendable(behind, owners)), record.Partition.Compare)
+	if want := []record.Partition{partition(3), partition(4), partition(6)}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }

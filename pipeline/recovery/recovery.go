@@ -60,6 +60,9 @@ type Options struct {
 	// fills it without waiting for a lane.
 	Abandoned func(record.Partition) bool
 
+	// Owners is nil unless the sink is ordered. It returns the node that reads each partition.
+	Owners func() map[record.Partition]string
+
 	// Weigh, if not nil, estimates the compressed bytes of a span in raw.
 	Weigh func(context.Context, record.Partition, record.Span) (int64, error)
 
@@ -92,6 +95,8 @@ type Agent struct {
 	means  map[record.Partition]mean
 	held   map[string]time.Time // leases of others, and until when to skip them
 	silent bool                 // the sink did not answer in this search, so it is not asked about the other partitions
+
+	borrowed record.Partition // of an ordered sink, the partition of the last window that was written
 
 	// dating lets all calls of Raw.Written in one search share a listing of each log. Nothing else may use it,
 	// because reads under it can return erased records.
@@ -235,7 +240,11 @@ func (a *Agent) fillAll(ctx context.Context, due []window) (more bool, err error
 		if time.Since(begun) > roundTime || a.paused() {
 			return wrote || err == nil, err
 		}
-		if bad[w.p] || refused[w.p.Topic] || a.isHeld(w) {
+		if bad[w.p] || refused[w.p.Topic] {
+			continue
+		}
+		if a.isHeld(w) {
+			bad[w.p] = a.opt.Owners != nil
 			continue
 		}
 		started := time.Now()
@@ -258,7 +267,10 @@ func (a *Agent) fillAll(ctx context.Context, due []window) (more bool, err error
 		}
 		if ok {
 			wrote = true
+			a.borrowed = w.p
 			a.filled(w)
+		} else if a.opt.Owners != nil {
+			bad[w.p] = true // the sink would refuse its later windows
 		}
 	}
 	return false, err

@@ -98,16 +98,16 @@ func (w *world) runFleetTrial(steps func(*fleet)) {
 // awaitOwners waits until partitions have stopped moving. Raw's owner table takes one change at a time, so many nodes
 // that start together need minutes if writes are slow.
 func (f *fleet) awaitOwners() {
-	began := time.Now()
 	for moving := true; moving; {
 		moving = false
 		for r := range f.countDuring(15 * time.Second).requests {
 			moving = moving || r.op == "create" && strings.HasPrefix(r.key, "raw/many/owners/")
 		}
-		if time.Since(began) > patience {
+		if time.Since(f.began) > patience {
 			f.fail(stuck, "partitions keep moving")
 		}
 	}
+	f.figure("%d changes of owner have ended within %v", len(f.store.list("raw/many/owners/")), time.Since(f.began).Round(time.Second))
 }
 
 func (f *fleet) ownsNone(m *machine) bool {
@@ -199,7 +199,14 @@ func TestManyNodesTakeTurnsWithAReplica_Slow(t *testing.T) { runFleetTrials(t, r
 
 func checkReplicaWriters(f *fleet) {
 	const mostConflicts = 0.1
-	if _, commits, conflicts := f.countWhileFresh(); conflicts > mostConflicts*commits {
+	counts, commits, conflicts := f.countWhileFresh()
+	if conflicts > mostConflicts*commits {
 		f.fail(wasteful, "%.0f commits and %.0f conflicts in %v", commits, conflicts, f.Window)
+	}
+	// A commit that has lost may discard files too.
+	discarding := f.senders(counts, request.deletesRows)
+	f.figure("%d nodes have discarded files", len(discarding))
+	if float64(len(discarding)) > conflicts {
+		f.fail(wasteful, "%v discard files, after %.0f conflicts", discarding, conflicts)
 	}
 }

@@ -19,7 +19,7 @@ import (
 
 // trial describes a run in which one node loads a table for each of many topics, or many nodes load one table.
 type trial struct {
-	Name     string // a key of trials or fleetTrials
+	Name     string // a key of trials or fleetTrials, or borrowing
 	Format   format
 	Tables   int
 	Roll     string        // the sink's option; empty for the default
@@ -59,6 +59,9 @@ streams:
 func (w *world) runTrial() {
 	if steps := fleetTrials[w.Trial.Name]; steps != nil {
 		w.runFleetTrial(steps)
+	}
+	if w.Trial.Name == borrowing {
+		w.runBorrowingTrial()
 	}
 	w.turn.Lock()
 	l := &lake{world: w, trial: w.Trial, node: w.machines[0]}
