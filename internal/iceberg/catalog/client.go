@@ -10,6 +10,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"strings"
 	"sync/atomic"
@@ -287,7 +288,12 @@ func (c *Client) send(ctx context.Context, method, path string, body []byte) (ou
 	if out.secret, err = c.authorize(ctx, request, body); err != nil {
 		return out, err
 	}
-	r, err := c.http.Do(request)
+	var sent atomic.Bool
+	trace := &httptrace.ClientTrace{WroteHeaders: func() { sent.Store(true) }}
+	r, err := c.http.Do(request.WithContext(httptrace.WithClientTrace(ctx, trace)))
+	if sent.Load() && errors.Is(err, context.DeadlineExceeded) { // the catalog may hang for this table alone
+		return out, fmt.Errorf("the catalog has accepted the request, but has not answered in time: %w", context.DeadlineExceeded)
+	}
 	if err != nil {
 		return out, err
 	}

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"context"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/json"
@@ -199,6 +200,32 @@ func TestErrors(t *testing.T) {
 		if err := client(t, answering(status, "")).Connect(t.Context()); err == nil || errors.Is(err, ErrRefused) {
 			t.Errorf("HTTP %d: %v", status, err)
 		}
+	}
+}
+
+// expiring is a context whose deadline passes when it is canceled.
+type expiring struct{ context.Context }
+
+func (e expiring) Value(any) any { return nil } // so that derived contexts call Err
+
+func (e expiring) Err() error {
+	if e.Context.Err() == nil {
+		return nil
+	}
+	return context.DeadlineExceeded
+}
+
+func TestACatalogThatHangsIsNotCalledUnreachable(t *testing.T) {
+	ctx, expire := context.WithCancel(t.Context())
+	defer expire()
+	hanging := serve(t, func(_ http.ResponseWriter, r *http.Request) bool {
+		expire()
+		<-r.Context().Done()
+		return false
+	})
+	_, err := client(t, Config{URI: hanging}).Load(expiring{ctx}, orders)
+	if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "has not answered in time") {
+		t.Errorf("got %v", err)
 	}
 }
 
