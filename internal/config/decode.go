@@ -208,6 +208,9 @@ func (d *File) pairs(n *yaml.Node, path string) func(func(key, value *yaml.Node)
 func (d *File) key(f *field, key, value *yaml.Node, v reflect.Value, path string) {
 	below := join(path, word(key.Value))
 	if c := f.child(key.Value); c != nil {
+		if empty(value) && c.omitted(v) {
+			d.problemAt(positionOf(key), below, Problem{Text: "the key has no value; write [] for an empty list, or remove the key to use " + c.auto})
+		}
 		d.decode(c, value, c.place(v), below)
 	} else if k := f.choice.kind(key.Value); k != nil {
 		d.options(f, k, value, v, path)

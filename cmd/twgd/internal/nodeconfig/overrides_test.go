@@ -42,6 +42,7 @@ func TestOverridesWithoutEffectAreRefused(t *testing.T) {
 		{"{topic}", "", `overrides: [{match: a, key: [id]}]`, "overrides[0].key", "needs keep: latest"},
 		{"{topic}", "", `overrides: [{match: a, key: []}]`, "overrides[0].key", "needs keep: latest"},
 		{"{topic}", "", `overrides: [{match: a}]`, "overrides[0]", "needs partition_by or key"},
+		{"{topic}", "", `overrides: [{match: a, partition_by: }]`, "overrides[0].partition_by", "write [] for an empty list, or remove the key"},
 		{"{topic}", "", `overrides: [{partition_by: [x]}]`, "overrides[0].match", "missing required key"},
 		{"{topic}", "", `overrides: [{match: "(", partition_by: [x]}]`, "overrides[0].match", "missing closing )"},
 		{"{topic}", "", `overrides: [{match: a, partition_by: [x]}, {match: a, partition_by: []}]`, "overrides[1].match", "same pattern"},
