@@ -11,14 +11,12 @@ import (
 
 // MoveStarts resolves start for a stream that moves to these brokers from another cluster. refusal says why it cannot.
 func (c *Config) MoveStarts(ctx context.Context) (starts map[sources.Partition]int64, refusal string, err error) {
-	s, err := New(Options{Config: *c, Deps: sources.Deps{Client: "twgd-plan"}})
+	i, err := inspect(ctx, Options{Config: *c, Deps: sources.Deps{Client: "twgd-plan"}})
 	if err != nil {
 		return nil, "", err
 	}
-	defer s.stop()
-	defer s.wire.Close()
-	s.guard = ctx
-	s.wire.connector.UseNetworkOf(ctx)
+	defer i.Close()
+	s := i.s
 	if s.o.Start == StartEarliest || s.o.Start == StartLatest {
 		return nil, "set source.kafka.start to committed if the group's offsets were mirrored, or else to the time of the switch, such as 2026-01-31T12:00:00Z", nil
 	}

@@ -22,6 +22,7 @@ var rules = []struct{ packages, allowed string }{
 	{"internal/extsort", "internal/scratch"},
 	{"internal/objstore", "internal/awskeys internal/httpretry internal/scratch"},
 	{"internal/removal internal/preflight", "internal/plural internal/objstore internal/awskeys internal/httpretry internal/scratch"},
+	{"internal/predecessor", "internal/plural internal/preflight internal/record internal/objstore internal/awskeys internal/httpretry internal/scratch"},
 	{"internal/awsapi", "internal/awskeys internal/httpretry"},
 	{"internal/oauth", "internal/httpretry internal/tlsfiles"},
 	{"internal/pulsarconn", "internal/config internal/httpretry internal/oauth internal/record internal/tlsfiles"},
