@@ -12,7 +12,6 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/stream-arrow/twgd/internal/deltavector"
-	"github.com/stream-arrow/twgd/internal/remedy"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/definition"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
@@ -44,7 +43,7 @@ func (v *view) checkKeyed() error {
 	case err != nil:
 		return err
 	case !v.Definition.Columns.Has(datafile.KeyHash) && len(v.state.Files) > 0:
-		return blocked("it has rows that twgd did not write with keep: latest, so their keys are unknown; run %w to replace them", remedy.ErrApply)
+		return upsert.ForeignTable()
 	case !v.takesVectors() && (!v.sink.config.Create || v.Metadata.Properties[vectorsProperty] != "" && !v.Enabled(vectorsProperty)):
 		return blocked("keep: latest needs the table feature %s; set the property %s to true", definition.DeletionVectors, vectorsProperty)
 	}

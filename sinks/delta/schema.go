@@ -1,6 +1,7 @@
 package delta
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/remedy"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/definition"
@@ -38,8 +40,8 @@ func (t *table) open(ctx context.Context, create bool) error {
 			s.deps.Log.Warn("compact is ignored because the Delta table tracks rows, and lacks the properties delta.rowTracking.materialized* that copies need; enable row tracking with Spark, or set compact: false", "table", t.name)
 		}
 		_, err := t.TryFit(s.shared.Encoder.EmptyShape(), s.config.Typed())
-		if err == nil && s.KeepsLatest() {
-			err = v.checkKeyed()
+		if s.KeepsLatest() && !errors.Is(err, remedy.ErrConvert) { // altering the columns would not help a foreign table
+			err = cmp.Or(v.checkKeyed(), err)
 		}
 		return nil, err
 	})

@@ -13,7 +13,6 @@ import (
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
 	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/internal/remedy"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/iceberg/internal/coverage"
 	"github.com/stream-arrow/twgd/sinks/iceberg/internal/deletes"
@@ -46,7 +45,7 @@ func (v *view) checkKeyed(ctx context.Context) error {
 		if data, err := v.tree.Data(ctx, v.meta.Current()); err != nil {
 			return err
 		} else if len(data) > 0 {
-			return blocked("it has rows that twgd did not write with keep: latest, so their keys are unknown; run %w to replace them", remedy.ErrApply)
+			return upsert.ForeignTable()
 		}
 	}
 	if _, err := v.deletedKeys.load(ctx); v.sink.config.Create || !errors.Is(err, catalog.ErrNotFound) {

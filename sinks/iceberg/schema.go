@@ -11,6 +11,7 @@ import (
 	ice "github.com/apache/iceberg-go"
 
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
+	"github.com/stream-arrow/twgd/internal/remedy"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
@@ -36,8 +37,8 @@ func (t *table) open(ctx context.Context) error {
 	if err == nil {
 		_, err = v.fit(l, t.sink.config.Typed())
 	}
-	if err == nil && t.sink.KeepsLatest() {
-		err = v.checkKeyed(ctx)
+	if t.sink.KeepsLatest() && !errors.Is(err, remedy.ErrConvert) { // altering the columns would not help a foreign table
+		err = cmp.Or(v.checkKeyed(ctx), err)
 	}
 	return err
 }

@@ -10,6 +10,9 @@ import (
 
 	"github.com/RoaringBitmap/roaring/v2"
 
+	"github.com/stream-arrow/twgd/internal/predecessor"
+	"github.com/stream-arrow/twgd/internal/remedy"
+	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
 	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
@@ -273,4 +276,14 @@ func (s Files) Translate(ctx context.Context, positions Positions, copies Files)
 		}
 	}
 	return out, err
+}
+
+// ForeignTable returns the error for a table whose rows another writer has written. No command can give them keys, and
+// raw rarely has all of their records, so the advice is a new table.
+func ForeignTable() error {
+	reason := "it has rows that twgd did not write with keep: latest, and twgd cannot take them over. " +
+		"Give the sink a new table, and load that from the start of the source: for Kafka, set `start: earliest`. " +
+		"If the source no longer has every row, also let its producer send a new snapshot. " +
+		"If the stream has already started at a later position, " + predecessor.MoveAdvice
+	return &sinks.Error{Kind: sinks.Blocked, Reason: reason, Err: remedy.ErrNewTable}
 }

@@ -379,7 +379,8 @@ func tryAll(ctx context.Context, cfg *nodeconfig.Config) []connection {
 func inOneLine(err error) string {
 	var fault *sinks.Error
 	if errors.As(err, &fault) && fault.Reason != "" {
-		if fault.Kind == sinks.Blocked && (fault.Err == nil || errors.Is(fault, remedy.ErrApply)) { // the sink's own text, which may end in statements to run
+		advises := errors.Is(fault, remedy.ErrApply) || errors.Is(fault, remedy.ErrNewTable)
+		if fault.Kind == sinks.Blocked && (fault.Err == nil || advises) { // the sink's own text, which may end in statements to run
 			return termtext.Line(fault.Reason)
 		}
 		err = errors.New(fault.Reason)
