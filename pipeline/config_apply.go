@@ -27,6 +27,11 @@ func (s *Config) Plan(ctx context.Context, o change.Options) (*change.Plan, erro
 	if err != nil {
 		return nil, errors.Join(err, r.Close())
 	}
+	if o.Task == nil {
+		t := s.NewTrial(r)
+		defer t.Close() // it runs no query
+		p.Notes = append(p.Notes, t.startWarnings(ctx)...)
+	}
 	return p, nil
 }
 

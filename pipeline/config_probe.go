@@ -63,8 +63,7 @@ func (s *Config) Probes() (out []Probe) {
 	add := func(what string, try func(context.Context) error) {
 		out = append(out, Probe{What: what, Try: func(ctx context.Context) ([]TopicPlace, error) { return nil, try(ctx) }})
 	}
-	add("source", s.probeSource)
-	out = append(out, s.rawProbe(), s.bucketProbe("quarantine", string(s.Quarantine.To), preflight.Need{Expendable: true}))
+	out = append(out, s.sourceProbe(), s.rawProbe(), s.bucketProbe("quarantine", string(s.Quarantine.To), preflight.Need{Expendable: true}))
 	out = append(out, s.forwardProbes()...)
 	switch v := &s.Decode.Value; {
 	case v.Registry != "":
@@ -92,6 +91,18 @@ func (s *Config) Probes() (out []Probe) {
 func (s *Config) sinkProbe(what string, c *SinkConfig) Probe {
 	p := Probe{What: what, Versioned: new(bool), Unsampled: new(bool), NotChecked: new([]string), Warnings: new([]string)}
 	p.Try = func(ctx context.Context) ([]TopicPlace, error) { return s.probeSink(ctx, c, p) }
+	return p
+}
+
+// sourceProbe also checks where the stream starts.
+func (s *Config) sourceProbe() Probe {
+	p := Probe{What: "source", NotChecked: new([]string), Warnings: new([]string)}
+	p.Try = func(ctx context.Context) ([]TopicPlace, error) {
+		if err := s.probeSource(ctx); err != nil {
+			return nil, err
+		}
+		return nil, p.report(s.checkStart(ctx))
+	}
 	return p
 }
 
@@ -338,13 +349,7 @@ const probeRecordsTime = 8 * time.Second
 // unsampled if the sink has seen a record.
 func (s *Config) probeRecords(ctx context.Context, sink sinks.Sink, c *SinkConfig, unsampled *bool) error {
 	return s.withTrial(ctx, true, func(t *Trial) error {
-		var values *schema.Values
-		if c.Options.Typed() {
-			values = apply.Following(s.valuesFor(t.bucket, c), sink, s.definitions(t.bucket))
-			if typer := ability.Of(sink).Typer; typer != nil {
-				values.Tables = func() []sinks.Typer { return []sinks.Typer{typer} }
-			}
-		}
+		values := t.sampleValues(sink, c)
 		limited, cancel := context.WithTimeout(ctx, probeRecordsTime)
 		defer cancel()
 		for b := range sample.Last(limited, t.sampling(0, slog.New(slog.DiscardHandler)), t.raw) {
@@ -357,15 +362,36 @@ func (s *Config) probeRecords(ctx context.Context, sink sinks.Sink, c *SinkConfi
 			}
 			var unfit error
 			seen := false
-			err = lane.NewDeriver(values, nil, trialMaxRecord).Derive(limited, lane.NewOffered(b, time.Time{}, lane.NewIDs(b.Partition)).Rows(), func(s tables.Slice) error {
-				unfit, seen = checkRows(ctx, table, s.Rows), len(s.Rows.Records) > 0 // that of the last slice counts
-				return nil
+			err = deriveSample(limited, values, b, func(rows *sinks.Batch) { // the last slice counts
+				unfit = checkRows(ctx, table, rows)
+				seen = len(rows.Records) > 0
 			})
 			*unsampled = *unsampled && (err != nil || !seen)
 			if err == nil && unfit != nil {
 				return unfit
 			}
 		}
+		return nil
+	})
+}
+
+// sampleValues returns the decoder of a sink's samples, or nil if its rows are not typed.
+func (t *Trial) sampleValues(sink sinks.Sink, c *SinkConfig) *schema.Values {
+	if !c.Options.Typed() {
+		return nil
+	}
+	values := apply.Following(t.cfg.valuesFor(t.bucket, c), sink, t.cfg.definitions(t.bucket))
+	if typer := ability.Of(sink).Typer; typer != nil {
+		values.Tables = func() []sinks.Typer { return []sinks.Typer{typer} }
+	}
+	return values
+}
+
+// deriveSample decodes a batch, and calls f with each slice of its rows.
+func deriveSample(ctx context.Context, values *schema.Values, b *record.Batch, f func(*sinks.Batch)) error {
+	rows := lane.NewOffered(b, time.Time{}, lane.NewIDs(b.Partition)).Rows()
+	return lane.NewDeriver(values, nil, trialMaxRecord).Derive(ctx, rows, func(s tables.Slice) error {
+		f(s.Rows)
 		return nil
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"strings"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
@@ -13,7 +14,6 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/internal/sourcelease"
 	"github.com/stream-arrow/twgd/pipeline/internal/sourcestore"
 	"github.com/stream-arrow/twgd/pipeline/schema"
-	"github.com/stream-arrow/twgd/sinks/raw"
 	"github.com/stream-arrow/twgd/sources"
 )
 
@@ -24,7 +24,7 @@ func (s *Stream) sourceDeps(o *openStream, exclusive bool) sources.Deps {
 	s.flushAge.Store(int64(s.cfg.flush().Age))
 	deps := sources.Deps{
 		Client: s.opt.client(), Member: s.opt.Node + "." + s.opt.Instance + "." + name, Log: s.log, Ahead: s.ahead.Load, Linger: s.linger,
-		Alone: exclusive, Slot: o.slot, FirstStart: s.firstStart(o.raw), Stream: name, Once: s.opt.Once, Peers: s.opt.Peers, Notices: o.notices,
+		Alone: exclusive, Slot: o.slot, FirstStart: s.firstStart(o), Stream: name, Once: s.opt.Once, Peers: s.opt.Peers, Notices: o.notices,
 		Store: sourcestore.New(o.bucket, name), Recent: intake.Recent(o.raw), XML: s.cfg.Decode.Value.Format == "xml",
 		Counters: func(c sources.Counter, label string, n int) { s.opt.Metrics.counted(name, c, label, n) },
 		Gauges:   func(g sources.Gauge, value float64) { s.opt.Metrics.measured(name, g, value) },
@@ -63,8 +63,12 @@ func (s *Stream) ListenAddress() netip.AddrPort {
 }
 
 // firstStart asks raw for the stream's first offsets. The source retries slowly, and reports the error.
-func (s *Stream) firstStart(r *raw.Store) func(context.Context, string, map[record.Partition]int64) (map[record.Partition]int64, error) {
+func (s *Stream) firstStart(o *openStream) func(context.Context, string, map[record.Partition]int64) (map[record.Partition]int64, error) {
+	r := o.raw
 	return func(ctx context.Context, cluster string, starts map[record.Partition]int64) (map[record.Partition]int64, error) {
+		if err := s.admitStart(ctx, o, starts); err != nil {
+			return nil, err
+		}
 		stored, err := r.Found(ctx, cluster, starts)
 		if err == nil && record.SourceKind(cluster) == "kafka" {
 			for _, topic := range mirror.Recreated(ctx, r, starts, stored) {
@@ -78,4 +82,39 @@ func (s *Stream) firstStart(r *raw.Store) func(context.Context, string, map[reco
 		}
 		return stored, err
 	}
+}
+
+// admitStart returns an error if a new stream would start after records that its predecessor has left out of a table.
+// The evidence for that expires, so a stream that has started only gets a warning if its start has no effect.
+func (s *Stream) admitStart(ctx context.Context, o *openStream, starts map[record.Partition]int64) error {
+	start := s.cfg.start()
+	if !start.Committed && !start.Fixed {
+		return nil
+	}
+	t := s.cfg.NewTrial(&RawReader{Config: s.cfg, Bucket: o.bucket, Raw: o.raw})
+	defer t.Close() // it has run no query
+	first, started, err := t.firstOffsets(ctx)
+	if err != nil {
+		return err
+	}
+	for _, warning := range start.Ignored(starts, first) {
+		s.log.Warn(warning)
+	}
+	if started || !start.Committed {
+		return nil
+	}
+	f := t.checkTakeover(ctx, starts)
+	if len(f.Faults) > 0 {
+		return errors.New(strings.Join(f.Faults, "; "))
+	}
+	if err := ctx.Err(); err != nil { // which is why nothing could be checked
+		return err
+	}
+	for _, warning := range f.Warnings {
+		s.log.Warn(warning)
+	}
+	for _, what := range f.NotChecked {
+		s.log.Warn("not checked: " + what)
+	}
+	return nil
 }

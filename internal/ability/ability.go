@@ -31,6 +31,7 @@ type Sink struct {
 	IDOmitter     IDOmitter
 	Preflighter   Preflighter
 	CommitSharer  CommitSharer
+	Historian     Historian
 
 	// Audit
 	RowReader      sinks.RowReader
@@ -59,6 +60,7 @@ type Sink struct {
 	// Replica
 	Snapshotter      sinks.Snapshotter
 	KeyChecker       sinks.KeyChecker
+	KeyFinder        KeyFinder
 	TopicBlocker     sinks.TopicBlocker
 	Rereader         sinks.Rereader
 	RepeatedRewriter sinks.RepeatedRewriter
@@ -88,6 +90,7 @@ func Of(sink any) (can Sink) {
 	can.PartlyProbed, _ = sink.(sinks.PartlyProbed)
 	can.IDOmitter, _ = sink.(IDOmitter)
 	can.Preflighter, _ = sink.(Preflighter)
+	can.Historian, _ = sink.(Historian)
 	can.RowReader, _ = sink.(sinks.RowReader)
 	can.ParallelReader, _ = sink.(sinks.ParallelReader)
 	can.Divider, _ = sink.(sinks.Divider)
@@ -110,6 +113,7 @@ func Of(sink any) (can Sink) {
 	can.Remover, _ = sink.(removal.Lister)
 	can.Snapshotter, _ = sink.(sinks.Snapshotter)
 	can.KeyChecker, _ = sink.(sinks.KeyChecker)
+	can.KeyFinder, _ = sink.(KeyFinder)
 	can.TopicBlocker, _ = sink.(sinks.TopicBlocker)
 	can.Rereader, _ = sink.(sinks.Rereader)
 	can.RepeatedRewriter, _ = sink.(sinks.RepeatedRewriter)

@@ -11,7 +11,7 @@ import (
 type Plan struct {
 	Stream string `json:"stream"`
 	Steps  []Step `json:"steps"`
-	// Notes lists the rows that do not follow earlier edits. They are not pending.
+	// Notes lists the rows that do not follow earlier edits, or that precede the stream's start. They are not pending.
 	Notes []string `json:"notes,omitempty"`
 	Hooks `json:"-"`
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/remedy"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
@@ -335,5 +336,5 @@ func (s *Sink) unmatchedKey(t *table) error {
 
 // notAdopted is the error of a read-only Open for a table that the sink has yet to alter.
 func notAdopted(t *table) error {
-	return &sinks.Error{Kind: sinks.Blocked, Reason: "table " + t.name.String() + " has no metadata columns yet", Err: sinks.ErrNotCreated}
+	return &sinks.Error{Kind: sinks.Blocked, Reason: "table " + t.name.String() + " has no metadata columns yet", Err: ability.ErrNotAdopted}
 }

@@ -93,6 +93,20 @@ func (s *Store) Cluster(ctx context.Context) (string, error) {
 	return f.Cluster, err
 }
 
+// FirstOffsets returns the offsets that Found has recorded, even after a Move. Before Found it returns
+// objstore.ErrNotFound.
+func (s *Store) FirstOffsets(ctx context.Context) (map[record.Partition]int64, error) {
+	stored, err := s.opt.Bucket.Read(ctx, s.opt.Stream+"/_stream")
+	if err != nil {
+		return nil, fmt.Errorf("reading the metadata of stream %s from the raw store: %w", s.opt.Stream, err)
+	}
+	f, err := s.parseFounding(stored)
+	if err != nil {
+		return nil, err
+	}
+	return s.startsOn(f, f.Cluster)
+}
+
 // CheckCluster returns the error with which Found would refuse a cluster. It writes nothing.
 func (s *Store) CheckCluster(ctx context.Context, cluster string) error {
 	f, err := s.readFounding(ctx)

@@ -23,11 +23,10 @@ const lastOffsets = 100
 // records of a passive source. It ignores o.Records.
 func Last(ctx context.Context, o Options, store *raw.Store) iter.Seq[*record.Batch] {
 	config, ranges := o.Source, map[record.Partition]record.Span{}
-	var read func(context.Context, record.Partition, record.Span, func(*record.Batch) error) error
+	var read reader
 	if source, ok := config.(sources.Rereadable); ok {
-		r := relay.Reader{Source: source, Client: "twgd-validate", Lost: func(context.Context, *record.Batch) error { return nil }}
 		ranges, _ = config.Ranges(ctx)
-		read = r.Read
+		read = rereader(source)
 	} else if store != nil {
 		partitions, _ := store.Partitions(ctx)
 		for _, p := range partitions {
@@ -40,6 +39,35 @@ func Last(ctx context.Context, o Options, store *raw.Store) iter.Seq[*record.Bat
 	if _, rereadable := config.(sources.Rereadable); !rereadable && len(ranges) == 0 {
 		return slices.Values(o.first(ctx))
 	}
+	return lastOf(ctx, ranges, read)
+}
+
+// Before is Last for the records that precede an offset in some partitions. It yields nothing if the source cannot be
+// read again.
+func Before(ctx context.Context, o Options, ends map[record.Partition]int64) iter.Seq[*record.Batch] {
+	ranges := map[record.Partition]record.Span{}
+	source, rereadable := o.Source.(sources.Rereadable)
+	if rereadable {
+		logs, _ := o.Source.Ranges(ctx) // the source has its own probe
+		for p, log := range logs {
+			if end := min(ends[p], log.To); end > log.From {
+				ranges[p] = record.Span{From: log.From, To: end}
+			}
+		}
+	}
+	return lastOf(ctx, ranges, rereader(source))
+}
+
+// reader passes the batches of a span to a function.
+type reader func(context.Context, record.Partition, record.Span, func(*record.Batch) error) error
+
+func rereader(source sources.Rereadable) reader {
+	r := relay.Reader{Source: source, Client: "twgd-validate", Lost: func(context.Context, *record.Batch) error { return nil }}
+	return r.Read
+}
+
+// lastOf yields the last records in the longest range of each topic.
+func lastOf(ctx context.Context, ranges map[record.Partition]record.Span, read reader) iter.Seq[*record.Batch] {
 	longest := map[string]record.Partition{}
 	for _, p := range slices.SortedFunc(maps.Keys(ranges), record.Partition.Compare) {
 		if ranges[p].Len() > ranges[longest[p.Topic]].Len() {

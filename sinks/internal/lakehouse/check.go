@@ -68,3 +68,14 @@ func (f *Front) CheckKeys(ctx context.Context, b *sinks.Batch) error {
 	_, err := f.shared.Keeper.Rows(ctx, t, b)
 	return err
 }
+
+// LacksKeys implements ability.KeyFinder. It recognizes only a table without rows. Any other replica was written by
+// twgd, so its keys have the right encoding.
+func (f *Front) LacksKeys(ctx context.Context, b *sinks.Batch) (bool, error) {
+	empty := true
+	err := withCurrent(ctx, f.shared.tableOf(b.Partition.Topic), "read", func(v Version) error {
+		empty = len(v.Keyed().Files) == 0
+		return nil
+	})
+	return empty && err == nil, err
+}

@@ -17,6 +17,7 @@ import (
 type Sink interface {
 	ability.CommitSharer
 	ability.Digester
+	ability.KeyFinder
 	ability.Migrator
 	ability.Repairer
 	ability.Replacer

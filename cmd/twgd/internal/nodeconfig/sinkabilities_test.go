@@ -32,7 +32,7 @@ const (
 	fileSink     = "Preflighter Spot Tailer Expirer Inventory RowReader ParallelReader FileRewriter Eraser CopyFinder CopySearcher VersionReporter Repairer Converter Remover IDOmitter "
 	tableSink    = "Preflighter Inventory Selective Typer RowChecker RowReader TableRewriter Eraser Folder TopicBlocker RepeatedRewriter TableIdentifier Repairer Replacer Migrator Remover IDOmitter "
 	postgresSink = tableSink + "Linked AccessChecker Waiter SourceTyper "
-	lakeSink     = tableSink + "Maintainer Divider RowScanner Digester BulkRewriter BulkEraser Sweeper VersionReporter Snapshotter KeyChecker Rereader CommitSharer "
+	lakeSink     = tableSink + "Maintainer Divider RowScanner Digester BulkRewriter BulkEraser Sweeper VersionReporter Snapshotter KeyChecker KeyFinder Rereader CommitSharer "
 	brokerSink   = "Warner AccessChecker PartlyProbed "
 )
 
@@ -52,8 +52,8 @@ var builtInSinks = map[string]struct {
 	"parquet": {`to: "file://DIR/out"`, abilities{options: anyOptions + "VolatileChecker Rehearsable", sink: fileSink + "ColumnNamer AccessChecker Digester", writer: "Spiller"}},
 	"files":   {`to: "file://DIR/out", format: avro`, abilities{options: anyOptions + "VolatileChecker Rehearsable", sink: fileSink, writer: "Spiller"}},
 	"postgres": {`dsn: "postgres://user:password@HOST/db", table: "TABLE"`, abilities{options: tableOptions + "Relaxable",
-		sink: postgresSink + "Truncatable Snapshotter KeyChecker", perTopic: postgresSink + "PerTopic TableNamer"}},
-	"iceberg": {`catalog: {uri: "http://HOST"}, table: "sales.TABLE"`, lakeAbilities.with(" Warner")},
+		sink: postgresSink + "Truncatable Snapshotter KeyChecker KeyFinder", perTopic: postgresSink + "PerTopic TableNamer"}},
+	"iceberg": {`catalog: {uri: "http://HOST"}, table: "sales.TABLE"`, lakeAbilities.with(" Warner Historian")},
 	"delta":   {`to: "file://DIR/out/TABLE"`, lakeAbilities},
 	"kafka":   {`brokers: ["HOST"], topic: copy`, abilities{options: anyOptions, sink: brokerSink + "Resender"}},
 	"pulsar":  {`url: "pulsar://HOST", topic: copy`, abilities{options: anyOptions + "VolatileChecker Inspectable PartlyProbed", sink: brokerSink + "Tailer"}},
