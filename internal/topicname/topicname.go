@@ -22,7 +22,7 @@ const (
 // Rule replaces parts of a topic's name. Package config explains the tags.
 type Rule struct {
 	Match   string `yaml:"match" required:"set a regular expression" pattern:"." form:"a regular expression" example:"'^.*\\.'" doc:"RE2 expression. Every match in the name is replaced; use ^ and $ to match all of it."`
-	Replace string `yaml:"replace" default:"" doc:"Replacement, in which $1 to $9 stand for groups and $0 for the match."`
+	Replace string `yaml:"replace" default:"" doc:"Replacement, in which $1 to $9 stand for groups and $0 for the match. If it begins with $L, the whole name is then put in lower case."`
 }
 
 // Rules are a sink's option rename_topic. A Config holds a pointer, so that it stays comparable. A nil pointer
@@ -31,6 +31,9 @@ type Rules []Rule
 
 // Empty reports whether there are no rules.
 func (r *Rules) Empty() bool { return r == nil || len(*r) == 0 }
+
+// lowerCase begins a replacement whose rule also puts the name in lower case.
+const lowerCase = "$L"
 
 var groupReference = regexp.MustCompile(`\$\d?`)
 
@@ -55,7 +58,7 @@ func (r *Rules) Check(name string, report func(key, found, problem string)) {
 			report(key+"match", "", err.Error())
 			continue
 		}
-		for _, reference := range groupReference.FindAllString(rule.Replace, -1) {
+		for _, reference := range groupReference.FindAllString(strings.TrimPrefix(rule.Replace, lowerCase), -1) {
 			if n, err := strconv.Atoi(reference[1:]); err != nil || n > pattern.NumSubexp() {
 				report(key+"replace", rule.Replace, fmt.Sprintf("$ must be followed by the number of a group, and match has %d", pattern.NumSubexp()))
 				break
@@ -70,17 +73,27 @@ var compiled sync.Map
 type substitution struct {
 	pattern  *regexp.Regexp // nil if it is invalid, which Check reports
 	template string
+	lowers   bool
 }
 
 func (r Rule) compile() *substitution {
 	if s, ok := compiled.Load(r); ok {
 		return s.(*substitution)
 	}
+	replace, lowers := strings.CutPrefix(r.Replace, lowerCase)
 	// Without braces, $1_raw would name a group "1_raw".
-	s := &substitution{template: groupReference.ReplaceAllStringFunc(r.Replace, func(reference string) string { return "${" + reference[1:] + "}" })}
+	s := &substitution{lowers: lowers, template: groupReference.ReplaceAllStringFunc(replace, func(reference string) string { return "${" + reference[1:] + "}" })}
 	s.pattern, _ = regexp.Compile(r.Match)
 	compiled.Store(r, s)
 	return s
+}
+
+func (s *substitution) apply(name string) string {
+	name = s.pattern.ReplaceAllString(name, s.template)
+	if s.lowers {
+		return strings.ToLower(name)
+	}
+	return name
 }
 
 // Apply returns what Placeholder stands for. Each rule gets the result of the one before it, and is skipped if
@@ -91,7 +104,7 @@ func (r *Rules) Apply(topic string) string {
 	}
 	for _, rule := range *r {
 		if s := rule.compile(); s.pattern != nil {
-			if renamed := s.pattern.ReplaceAllString(topic, s.template); renamed != "" && len(renamed) <= maxText {
+			if renamed := s.apply(topic); renamed != "" && len(renamed) <= maxText {
 				topic = renamed
 			}
 		}

@@ -18,6 +18,7 @@ func TestRulesApplyInOrder(t *testing.T) {
 		{&Rules{{Match: `^shop\.`}, {`\.`, "_"}}, "shop.a.b.c", "t_a_b_c"},
 		{&Rules{{Match: `^.*\.`}}, "orders.", "t_orders."},
 		{&Rules{{`.`, strings.Repeat("$0", 500)}}, "abc", "t_abc"},
+		{&Rules{{Match: `^.*\.`}, {`.+`, "$L$0"}}, "srv.dbo.OrderLines", "t_orderlines"},
 		{&Rules{{`a`, "{topic}"}}, "a$1", "t_{topic}$1"},
 	} {
 		if got := c.rules.Expand("t_{topic}", c.topic); got != c.want {
@@ -34,6 +35,8 @@ func TestCheck(t *testing.T) {
 	}{
 		{"fixed", nil, ""},
 		{"{topic}", Rules{{"(a)", "$1$0"}}, ""},
+		{"{topic}", Rules{{"(a)", "$L$1"}}, ""},
+		{"{topic}", Rules{{"(a)", "$1$L"}}, "rename_topic[0].replace: $ must"},
 		{"fixed", Rules{{Match: "a"}}, "rename_topic: this option changes"},
 		{"{topic}", make(Rules, MaxRules+1), "rename_topic: at most 16"},
 		{"{topic}", Rules{{Match: "a"}, {Match: "(?!a)"}}, "rename_topic[1].match: error parsing"},
