@@ -310,7 +310,7 @@ func (s *Config) perRecord() bool { return s.Ack == "record" }
 // Definitions returns the stream's derived tables, with their functions and lookups.
 func (s *Config) Definitions() tables.Definitions {
 	return tables.Definitions{Stream: s.Name, Alias: s.DisplayName(), Tables: s.Tables, Functions: s.Functions, Lookups: s.Lookups, Secrets: s.Secrets,
-		Misfits: s.TableMisfits, Infers: s.Decode.Value.Others == "infer",
+		Misfits: s.TableMisfits, Infers: s.Decode.Value.Infers(),
 		Doubles: s.Decode.Value.InferNumbers == "double" || s.Decode.Value.InferNumbers == "always_double"}
 }
 

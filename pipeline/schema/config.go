@@ -11,6 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/pipeline/codec"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/codec/json"
 )
 
 // RegistryConfig is one entry of registries. Package config explains the tags.
@@ -54,7 +55,7 @@ type ValueConfig struct {
 
 	Columns       map[string]string        `yaml:"columns" pattern:"^(boolean|bigint|double|text|bytes|uuid|date|time|timestamp|timestamp_ntz|json|decimal\\([0-9]{1,2}, ?[0-9]{1,2}\\)|(list|struct)[\\s\\S]*)$" form:"boolean, bigint, double, decimal(12,2), text, bytes, uuid, date, time, timestamp, timestamp_ntz, json, list<text> or struct<name: text>" example:"#{id: bigint, price: \"decimal(12,2)\", at: timestamp}" doc:"Column types by field name. If address is declared as struct, address.zip is a field of it. A record is rejected if a value cannot be converted exactly, unless lenient is set."`
 	ColumnOptions map[string]ColumnOptions `yaml:"column_options" example:"#{at: {epoch: ms, zone: UTC, date_order: dmy}, price: {round: nearest, empty_as_null: true, codes_as_numbers: true}}" doc:"Conversion options of declared columns, by column name."`
-	Others        string                   `yaml:"others" default:"extra" enum:"extra|infer|ignore" doc:"Handling of JSON and XML fields that neither columns nor a JSON Schema describes. extra: store them in _extra. infer: create a column from the first value. ignore: write only the fields in columns. The default is infer for a source that describes its values, such as files."`
+	Others        string                   `yaml:"others" default:"extra" enum:"extra|infer|json|ignore" doc:"Handling of JSON and XML fields that neither columns nor a JSON Schema describes. extra: store them in _extra. infer: create a column from the first value. json: create a column of the type json, which keeps each value as it was written. ignore: write only the fields in columns. The default is infer for a source that describes its values, such as files."`
 	InferNumbers  string                   `yaml:"infer_numbers" default:"decimal" enum:"decimal|double|always_double" doc:"Type of an inferred column of JSON numbers. decimal: decimal(38,18) if its first value is whole. double: double, but bigint for ids and for whole numbers of over 15 digits. always_double: the same, even with lenient, which otherwise chooses bigint or decimal if the first values fit."`
 	InferTimes    string                   `yaml:"infer_times" default:"text" enum:"text|timestamp" doc:"Type of an inferred column of RFC 3339 times. A timestamp has microseconds, and drops further digits. Times in keys always stay text."`
 
@@ -122,8 +123,8 @@ func (v *ValueConfig) complete(d *config.File, path string, registries []Registr
 		d.Problem(path+".skip_schemas", config.Problem{Text: "requires registry"})
 	case !v.Given() && len(v.Columns) > 0:
 		d.Problem(path+".columns", config.Problem{Text: "requires format or registry"})
-	case v.Others == "infer" && !(Schema{Encoding: v.encoding()}).schemaless() && v.Registry == "":
-		d.Problem(path+".others", config.Problem{Text: "infer requires format: json or xml, or a registry"})
+	case v.Infers() && !(Schema{Encoding: v.encoding()}).schemaless() && v.Registry == "":
+		d.Problem(path+".others", config.Problem{Text: v.Others + " requires format: json or xml, or a registry"})
 	case v.Registry != "":
 		v.find(d, path+".registry", registries)
 	}
@@ -134,6 +135,9 @@ func (v *ValueConfig) complete(d *config.File, path string, registries []Registr
 	v.completeOptions(d, path+".column_options")
 	v.completeLenient(d, path)
 }
+
+// Infers reports whether undeclared fields get columns.
+func (v *ValueConfig) Infers() bool { return othersByName[v.Others] == json.Infer }
 
 // typeOf returns the type with this name in the configuration. Other names have been refused.
 func typeOf(name string) (t column.Type) {
@@ -267,6 +271,7 @@ func (c *Config) Values(raw objstore.Bucket, stream string) *Values {
 	out.Frame, out.TruncateNanos = v.frame(), v.Nanoseconds == "truncate"
 	out.NanoTimestamps = v.NanoTimestamps == "timestamp"
 	out.Others = othersByName[v.Others]
+	out.inferJSON = v.Others == "json"
 	out.XML, out.Unwrap, out.Key = v.xmlMapping(), v.unwrapping(), c.keyValues(raw, stream)
 	if out.Unwrap.Connect { // the records of a translated schema have generated names
 		out.RecordType = "never"

@@ -61,6 +61,9 @@ func (d *BatchDecoder) infer(t *topic, b *sinks.Batch) {
 	default:
 		d.lacks.fields = slices.DeleteFunc(json.Format{ByValue: true, Doubles: d.InferDoubles, Times: d.InferTimes, AllIDs: d.keys}.Infer(values), isTaken)
 	}
+	for i := 0; d.inferJSON && i < len(d.lacks.fields); i++ {
+		d.lacks.fields[i].Type = column.Type{Kind: column.JSON}
+	}
 	d.lacks.fields = d.lacks.fields[:min(len(d.lacks.fields), d.MaxColumns+surplusFields)]
 	if len(d.lacks.fields) > 0 {
 		d.lacks.refs[schema] = len(values)

@@ -49,7 +49,7 @@ func (v *Values) known(ctx context.Context, c *ValueConfig, p record.Partition, 
 	if c.Registry != "" {
 		k.fixed = begun(k.shape)
 	} else {
-		k.fixed = c.needsSchemaFile() || c.Others != "infer" && !c.embedded && c.Unwrap == ""
+		k.fixed = c.needsSchemaFile() || !c.Infers() && !c.embedded && c.Unwrap == ""
 	}
 	return k, nil
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/codec/json"
 )
 
-var othersByName = map[string]json.Others{"": json.Extra, "extra": json.Extra, "infer": json.Infer, "ignore": json.Ignore}
+var othersByName = map[string]json.Others{"": json.Extra, "extra": json.Extra, "infer": json.Infer, "json": json.Infer, "ignore": json.Ignore}
 
 // Unedited returns the Values with the declared columns, their top-level options and the setting others of earlier
 // rows. The types of those rows are the stored ones, which decoders use until an apply.

@@ -39,6 +39,7 @@ type Values struct {
 	RecordType  string                       // auto, always or never: when a topic gets the column _type; empty is never
 
 	InferDoubles, InferTimes bool // as Doubles and Times in json.Format
+	inferJSON                bool // inferred columns have the type JSON, whatever their values
 
 	Lenient bool // as in json.Format; structs also gain members
 
