@@ -2,7 +2,6 @@ package fromconnect
 
 import (
 	"fmt"
-	"maps"
 	"net/url"
 	"regexp"
 	"slices"
@@ -17,6 +16,7 @@ import (
 type connector struct {
 	*conversion
 	name     string // of the stream
+	kind     *kind
 	settings properties
 	used     map[string]bool
 
@@ -214,24 +214,5 @@ func (c *connector) bounded(key string, least, most int64) int64 {
 func (c *connector) setMillis(to *tree, path, key string, least, most time.Duration) {
 	if ms := c.bounded(key, least.Milliseconds(), most.Milliseconds()); ms > 0 {
 		to.set(path, config.Duration(time.Duration(ms)*time.Millisecond).String())
-	}
-}
-
-// unneeded matches the settings that concern only how Connect or a connector works.
-var unneeded = regexp.MustCompile(`^(tasks\.max(\.enforce)?|task\.class|config\.action\.reload|confluent\.(license|topic).*|errors\.(retry|log)\..*|` +
-	`max\.retries|retry\.backoff\.ms|connection\.(attempts|backoff\.ms|pool\..*)|dialect\.name|storage\.class|locale|s3\.part\.(size|retries)|s3\.retry\.backoff\.ms|` +
-	`schema\.generator\.class|schemas?\.cache\..*|iceberg\.control\..*|iceberg\.kafka\..*|iceberg\.catalog(\.io-impl)?|` +
-	`consumer\.override\.(max\.poll\..*|heartbeat\.interval\.ms|client\.id|partition\.assignment\.strategy|(retry|reconnect)\.backoff\..*|request\.timeout\.ms)|` +
-	`key\.converter.*|value\.converter\..*(auto[.-]register.*|cache\..*))$`)
-
-func (c *connector) noteUnused() {
-	for _, key := range slices.Sorted(maps.Keys(c.settings)) {
-		switch {
-		case c.used[key]:
-		case unneeded.MatchString(key):
-			c.note(Unneeded, key, "")
-		default:
-			c.note(Unsupported, key, "")
-		}
 	}
 }

@@ -43,13 +43,7 @@ const (
 	Unneeded    = "unneeded"    // it concerns only how Connect works
 )
 
-// A sink converter sets the keys of c.sink, and returns the sink's name.
-var sinkConverters = map[string]func(c *connector) string{"jdbc": convertJDBC, "s3": convertS3, "iceberg": convertIceberg}
-
-// Connect accepts a class with or without its package and the suffix Connector.
-var connectorClass = regexp.MustCompile(`^(?:io\.(?:confluent|aiven|debezium|tabular)\.[\w.]+\.|org\.apache\.iceberg\.connect\.)?(Jdbc|S3|Iceberg)Sink(?:Connector)?$`)
-
-const supported = "only Confluent's S3 sink, the JDBC sinks of Confluent, Aiven and Debezium, the Iceberg sink and Debezium's Postgres source can be converted"
+const supported = "only the S3 sinks of Confluent and Aiven, the JDBC sinks of Confluent, Aiven and Debezium, the Iceberg sink and Debezium's Postgres source can be converted"
 
 const localRaw = "file:///var/lib/twgd/raw"
 
@@ -74,7 +68,7 @@ func Convert(f File, o Options) (Result, error) {
 	if err := v.readWorker(); err != nil {
 		return Result{}, err
 	}
-	v.hasSinks = slices.ContainsFunc(connectors, func(p properties) bool { return connectorClass.MatchString(p["connector.class"].value) })
+	v.hasSinks = slices.ContainsFunc(connectors, func(p properties) bool { return kindOf(p) != nil })
 	for _, p := range connectors {
 		c := v.newConnector(p)
 		if c.convert(); c.err != nil && len(connectors) == 1 {
@@ -148,7 +142,7 @@ func (v *conversion) newConnector(own properties) *connector {
 }
 
 func (c *connector) convert() {
-	class := connectorClass.FindStringSubmatch(c.get("connector.class"))
+	c.kind = kindOf(c.settings)
 	switch {
 	case !c.has("connector.class"):
 		c.err = errNoConnector
@@ -162,17 +156,19 @@ func (c *connector) convert() {
 	case isPostgresSource(c.settings):
 		c.convertPostgresSource()
 		return
-	case class == nil:
+	case c.kind == nil:
 		c.fail("connector.class", supported)
 		return
 	}
+	c.screenSettings()
 	c.stream.set("name", c.name)
 	c.convertSource()
 	c.stream.set("raw.to", cmp.Or(c.options.Raw, localRaw))
 	c.convertTransforms()
 	c.convertValue()
 	c.sink.set("name", "")
-	c.sink.set("name", sinkConverters[strings.ToLower(class[1])](c))
+	c.sink.set("name", sinkConverters[c.kind.family](c))
+	c.checkDeletes()
 	sinks, from := []*tree{c.sink}, c.writeTables()
 	if len(c.routes) > 0 {
 		sinks = c.routeSinks(from)

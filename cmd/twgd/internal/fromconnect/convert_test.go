@@ -93,7 +93,7 @@ func TestWorker(t *testing.T) {
 	worker := &File{"worker", []byte("bootstrap.servers=k:1\nconsumer.client.rack=r\nconsumer.ssl.key.password=hunter2\noffset.storage.topic=o\n" +
 		"value.converter=JsonConverter\nvalue.converter.schemas.enable=false\n")}
 	for own, want := range map[string][]string{
-		"":                                  {"['k:1']", "rack: r", "others: infer\n    sinks", "consumer.ssl.key.password (worker)", "offset.storage.topic (worker)"},
+		"":                                  {"['k:1']", "rack: r", "others: infer\n        infer_times: text\n    sinks", "consumer.ssl.key.password (worker)", "offset.storage.topic (worker)"},
 		"value.converter=JsonConverter":     {"unwrap: connect"},
 		"consumer.override.client.rack=own": {"rack: own"},
 	} {
@@ -110,10 +110,8 @@ func TestDifferencesAreExplained(t *testing.T) {
 	const debezium = "connector.class=io.debezium.connector.jdbc.JdbcSinkConnector\n"
 	const protobuf = "value.converter=ProtobufConverter\nvalue.converter.schema.registry.url=http://r"
 	for own, want := range map[string]string{
-		"fields.whitelist=id":               "fields.whitelist: every field is written",
-		debezium + "field.exclude.list=ssn": "field.exclude.list: every field is written",
-		debezium:                            "for flattened events",
-		debezium + protobuf:                 "cannot unwrap change events in Protobuf",
+		debezium:            "for flattened events",
+		debezium + protobuf: "cannot unwrap change events in Protobuf",
 	} {
 		if got := convert(t, File{"f", []byte(minimal + own)}, Options{}); !strings.Contains(got, want) {
 			t.Errorf("with %q, %q is missing:\n%s", own, want, got)
@@ -166,7 +164,7 @@ func TestErrors(t *testing.T) {
 		minimal + "connection.url=jdbc:mysql://h/d?password=hunter2":       "no other database",
 		minimal + "connection.url=jdbc:postgresql://u:hunter2@h/d":         "connection.url: expected",
 		minimal + "connection.url=jdbc:postgresql://h/d&password=hunter2":  "connection.url: expected",
-		minimal + "connector.class=IcebergSink\niceberg.catalog.type=hive": "only REST catalogs and",
+		minimal + "connector.class=IcebergSink\niceberg.catalog.type=hive": "the uri http://HOST:PORT/iceberg",
 	} {
 		if _, err := Convert(File{"f", []byte(text)}, Options{}); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%.200q: got %v, want %q", text, err, want)

@@ -18,17 +18,16 @@ var (
 	unneededBySource = regexp.MustCompile(`^(topic\.(prefix|creation\..*)|database\.(server\.(name|id)|history.*|tcpKeepAlive)|schema\.history\..*|` +
 		`(value|header)\.converter.*|(consumer|producer)\.override\..*|heartbeat\..*|tombstones\.on\.delete|poll\.interval\.ms|max\.(batch|queue)\.size.*|` +
 		`slot\.(max\.retries|retry\.delay\.ms|failover)|status\.update\.interval\.ms|snapshot\.(fetch\.size|delay\.ms|lock.*)|incremental\.snapshot\..*|` +
-		`include\.(schema\.changes|unknown\.datatypes)|(schema|field)\.name\.adjustment\.mode|publish\.via\.partition\.root)$`)
+		`message\.prefix\..*|include\.(schema\.changes|unknown\.datatypes)|(schema|field)\.name\.adjustment\.mode|publish\.via\.partition\.root)$`)
 )
 
 // sourceDifferences explains the common settings that have no equivalent.
 var sourceDifferences = map[string]string{
-	"decimal.handling.mode":               "a numeric with a precision is a decimal",
-	"time.precision.mode":                 "times keep their types, with microseconds",
-	"message.key.columns":                 "the key is the table's replica identity; a replica can have key and key_from: value",
-	"signal.data.collection":              "`twgd source copy` replaces an incremental snapshot",
-	"replica.identity.autoset.values":     "twgd never alters a table; set the replica identity of new tables yourself",
-	"snapshot.select.statement.overrides": "all rows are copied, unless the publication has a row filter",
+	"decimal.handling.mode":           "a numeric with a precision is a decimal",
+	"time.precision.mode":             "times keep their types, with microseconds",
+	"message.key.columns":             "the key is the table's replica identity; a replica can have key and key_from: value",
+	"signal.data.collection":          "`twgd source copy` replaces an incremental snapshot",
+	"replica.identity.autoset.values": "twgd never alters a table; set the replica identity of new tables yourself",
 }
 
 func isPostgresSource(p properties) bool {
@@ -37,6 +36,8 @@ func isPostgresSource(p properties) bool {
 
 // convertPostgresSource converts Debezium's connector for PostgreSQL to a stream without sinks.
 func (c *connector) convertPostgresSource() {
+	c.kind = postgresSource
+	c.screenSettings()
 	source := &tree{}
 	c.stream.set("name", c.name)
 	c.stream.set("source.postgres", source)
@@ -48,8 +49,13 @@ func (c *connector) convertPostgresSource() {
 	source.set("migrations", "follow")
 	source.set("copy_mode", "replace")
 	c.convertSourceTransforms(source)
-	if skipped := c.list("skipped.operations"); len(skipped) > 0 && skipped[0] != "none" {
-		c.note(Unsupported, "skipped.operations", "twgd reads all operations of the publication; see its option publish")
+	for _, skipped := range c.list("skipped.operations") {
+		if skipped != "t" && skipped != "none" {
+			c.fail("skipped.operations", "twgd reads all operations of the publication; leave these out of its option publish, and remove the setting")
+		}
+	}
+	if !slices.Contains(c.list("skipped.operations"), "none") { // by default, the connector skips truncates
+		c.note(Unsupported, "skipped.operations", "replicas apply truncates, which the connector skips; to skip them, leave truncate out of the publication's option publish")
 	}
 	c.note(Action, "connector.class", "add sinks: the stream only fills raw, and does not write Debezium's topics")
 	for _, key := range slices.Sorted(maps.Keys(c.settings)) {

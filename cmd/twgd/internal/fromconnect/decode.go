@@ -7,7 +7,7 @@ func (c *connector) convertValue() {
 	if c.typed = value != nil; !c.typed {
 		return
 	}
-	if strings.HasPrefix(c.get("connector.class"), "io.debezium.") && !c.chain.unwrapped && !c.chain.changesFields() { // its JDBC sink unwraps change events itself
+	if c.kind == debeziumJDBC && !c.chain.unwrapped && !c.chain.changesFields() { // its JDBC sink unwraps change events itself
 		c.chain.unwrapped = true
 		c.note(Action, "connector.class", "whole change events are assumed, and other records are rejected; for flattened events, set unwrap to connect or remove it")
 	}
@@ -16,6 +16,12 @@ func (c *connector) convertValue() {
 			c.note(Unsupported, "value.converter", "twgd cannot unwrap change events in Protobuf")
 		}
 		value.set("unwrap", "debezium")
+	}
+	if c.schemaless() { // Connect never takes text for a time
+		value.set("infer_times", "text")
+	}
+	if !c.schemaless() { // otherwise a time that is finer than a microsecond would be null
+		value.set("nanoseconds", "truncate")
 	}
 	c.stream.set("decode.value", value)
 }

@@ -10,11 +10,15 @@ import (
 // This file translates the transforms that change a record's value. The types of its fields are unknown here,
 // so each expression must be right for all types that Connect accepts, or fail for the others.
 
+// plainJSON reports whether the values are read by JsonConverter, which is also assumed if no converter is known.
+func (c *connector) plainJSON() bool {
+	class := strings.TrimSuffix(c.class("value.converter"), "Converter")
+	return class == "Json" || class == "" && !c.has("value.converter.schema.registry.url")
+}
+
 // schemaless reports whether nested values are JSON rather than structs.
 func (c *connector) schemaless() bool {
-	class := strings.TrimSuffix(c.class("value.converter"), "Converter")
-	plain := class == "Json" || class == "" && !c.has("value.converter.schema.registry.url")
-	return plain && strings.EqualFold(c.settings["value.converter.schemas.enable"].value, "false")
+	return c.plainJSON() && strings.EqualFold(c.settings["value.converter.schemas.enable"].value, "false")
 }
 
 // change adds a query that gives the value other columns. touched are the fields that it alters or removes.
@@ -62,6 +66,7 @@ func (t step) replace(fields []string, compute func(i int, value string) string)
 	if len(items) == 0 {
 		t.refuse("it names no field of the value")
 	}
+	t.chain.computes = true
 	t.change(query{columns: "*" + clause("replace", items)}, among(fields))
 }
 
@@ -126,32 +131,94 @@ func (t step) maskField() {
 	})
 }
 
+// epochMillis is SQL for the record's timestamp as a number.
+const epochMillis = "(extract(epoch from __kafka_timestamp) * 1000)::bigint"
+
+// addition is a field that a transform adds, with SQL for its value.
+type addition struct{ name, value string }
+
 func (t step) insertField() {
 	timestamp := "__kafka_timestamp"
 	if t.schemaless() {
-		timestamp = "(extract(epoch from __kafka_timestamp) * 1000)::bigint"
+		timestamp = epochMillis
 	}
-	var fields, items []string
-	for _, part := range [][2]string{{"topic", t.chain.topic}, {"partition", "__kafka_partition"}, {"offset", "__kafka_offset"}, {"timestamp", timestamp},
+	var additions []addition
+	for _, part := range []addition{{"topic", t.chain.topic}, {"partition", "__kafka_partition"}, {"offset", "__kafka_offset"}, {"timestamp", timestamp},
 		{"static", quoteText(t.get(t.prefix + "static.value"))}} {
-		name, value := t.get(t.prefix+part[0]+".field"), part[1]
+		name := t.get(t.prefix + part.name + ".field")
 		if strings.HasSuffix(name, "!") || strings.HasSuffix(name, "?") { // required or optional
 			name = name[:len(name)-1]
 		}
-		if !t.always() {
-			value = "case when " + t.when + " then " + value + " end"
-		}
 		if name != "" {
-			fields, items = append(fields, name), append(items, value+" as "+quoteName(name))
+			additions = append(additions, addition{name, part.value})
 		}
 	}
-	columns := "*"
-	if len(fields) == 0 {
+	if len(additions) == 0 {
 		t.refuse("it names no field")
-	} else if t.schemaless() && t.always() { // it overwrites a field of that name
+	}
+	t.insert(additions)
+}
+
+// insert adds a query that gives the value further fields.
+func (t step) insert(additions []addition) {
+	var fields, items []string
+	for _, a := range additions {
+		if !t.always() {
+			a.value = "case when " + t.when + " then " + a.value + " end"
+		}
+		fields = append(fields, a.name)
+		items = append(items, a.value+" as "+quoteName(a.name))
+	}
+	columns := "*"
+	if t.schemaless() && t.always() { // it overwrites a field of that name
 		columns += clause("except", quoteNames(fields))
 	}
 	t.change(query{columns: columns + ",\n  " + strings.Join(items, ",\n  ")}, among(fields))
+	for _, a := range additions {
+		if a.value == t.chain.topic && t.always() {
+			t.chain.topicField = topicField{a.name, slices.Clone(t.chain.renames), len(t.chain.queries)}
+		}
+	}
+}
+
+// insertMetadata translates the Iceberg connector's KafkaMetadataTransform.
+func (t step) insertMetadata() {
+	name := cmp.Or(t.get(t.prefix+"field_name"), "_kafka_metadata")
+	parts := []addition{{"topic", t.chain.topic}, {"partition", "__kafka_partition"}, {"offset", "__kafka_offset"}, {"timestamp", epochMillis}}
+	if key := t.prefix + "external_field"; t.has(key) {
+		field, value, _ := strings.Cut(t.get(key), ",")
+		if strings.Count(t.get(key), ",") != 1 {
+			t.fail(key, "expected a name and a value, separated by a comma")
+		}
+		parts = append(parts, addition{field, quoteText(value)})
+	}
+	if t.flag(t.prefix + "nested") {
+		t.insert([]addition{{name, object(parts)}})
+		t.note(Action, t.prefix+"nested", "an existing struct column takes these fields, but twgd creates the column as JSON text")
+		return
+	}
+	for i := range parts {
+		parts[i].name = name + "_" + parts[i].name
+	}
+	t.insert(parts)
+}
+
+// object returns SQL for a JSON object.
+func object(members []addition) string {
+	var arguments []string
+	for _, m := range members {
+		arguments = append(arguments, quoteText(m.name)+", "+m.value)
+	}
+	return "json_build_object(\n    " + strings.Join(arguments, ",\n    ") + ")"
+}
+
+// copyValue translates the Iceberg connector's CopyValue.
+func (t step) copyValue() {
+	source, target := t.get(t.prefix+"source.field"), t.get(t.prefix+"target.field")
+	if source == "" || target == "" {
+		t.refuse("it needs source.field and target.field")
+	}
+	t.insert([]addition{{target, quoteName(source)}})
 }
 
 // casts has the conversions of Cast. Java drops a fraction, and takes only the text true for true.
@@ -186,7 +253,7 @@ func (t step) cast() {
 
 // needsStructs refuses a transform that must know the nested fields before it sees a record.
 func (t step) needsStructs() {
-	if t.schemaless() || t.chain.documents || t.class("value.converter") == "JsonSchemaConverter" {
+	if t.schemaless() || t.class("value.converter") == "JsonSchemaConverter" {
 		t.refuse("nested objects of these values have no columns in twgd; select their members with ->> in a derived table")
 	}
 	t.unconditional()

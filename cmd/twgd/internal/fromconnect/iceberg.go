@@ -2,29 +2,42 @@ package fromconnect
 
 import (
 	"cmp"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
 )
 
-const catalog, cdcField = "iceberg.catalog.", "iceberg.tables.cdc-field"
+const (
+	catalog      = "iceberg.catalog."
+	cdcField     = "iceberg.tables.cdc-field"
+	upsertMode   = "iceberg.tables.upsert-mode-enabled"
+	controlGroup = "iceberg.control.group-id"
+)
+
+// suffix returns what is added to the names of the connector's tables. twgd cannot continue a table with another writer's upserts.
+func (c *connector) suffix() string {
+	if c.upserts() {
+		return "_twgd"
+	}
+	return ""
+}
 
 // icebergTables converts the choice of the tables. If there is only one for all records, its options are the sink's.
 func (c *connector) icebergTables(iceberg *tree) []route {
 	tables, dynamic := c.list("iceberg.tables"), c.flag("iceberg.tables.dynamic-enabled")
 	switch {
 	case !dynamic && len(tables) == 1 && !c.has(routeField):
-		iceberg.set("table", literal(tables[0]))
+		iceberg.set("table", literal(tables[0]+c.suffix()))
 		return []route{{table: tables[0], options: iceberg}}
 	case !dynamic && len(tables) > 0:
 		c.routes = c.fixedRoutes(tables)
 		return c.routes
 	case dynamic && c.chain.cdcTarget != "" && c.get(routeField) == "_cdc.target":
-		n := c.fromSource(routeField, cmp.Or(c.get(c.chain.cdcTarget), "{db}.{table}"), "{db}", "{table}")
-		if c.setTable(iceberg, routeField, n); len(c.topics) == 0 && !strings.Contains(n.name, ".") {
-			c.fail(routeField, "with topics.regex, cdc.target.pattern must begin with a fixed namespace")
-		}
+		c.dynamicTables(iceberg, c.fromSource(routeField, cmp.Or(c.get(c.chain.cdcTarget), "{db}.{table}"), "{db}", "{table}"))
+	case dynamic && c.routesByTopic():
+		c.dynamicTables(iceberg, topicNaming(c.chain.topicField.renames))
 	default:
 		c.fail("iceberg.tables", `twgd does not take a table's name from a field; list the tables, each with a route-regex, `+
 			`or name one table and change it to "namespace.{topic}" afterwards for a table per topic`)
@@ -32,15 +45,42 @@ func (c *connector) icebergTables(iceberg *tree) []route {
 	return []route{{options: iceberg}}
 }
 
+// routesByTopic reports whether the route field has the name of the topic.
+func (c *connector) routesByTopic() bool {
+	f := c.chain.topicField
+	if f.name == "" || f.name != c.get(routeField) {
+		return false
+	}
+	later := chain{queries: c.chain.queries[f.queries:]}
+	return later.passesOn([]string{f.name})
+}
+
+// dynamicTables converts the names of tables that the connector takes from a field, and puts in lower case.
+func (c *connector) dynamicTables(iceberg *tree, n naming) {
+	n = n.lowerCase(c.topics)
+	n.name += c.suffix()
+	c.setTable(iceberg, routeField, n)
+	if len(c.topics) == 0 && !strings.Contains(n.name, ".") {
+		c.fail(routeField, "with topics.regex, the names of the tables must begin with a fixed namespace")
+	}
+	if c.upserts() {
+		for _, key := range slices.Sorted(maps.Keys(c.settings)) {
+			if strings.HasPrefix(key, "iceberg.table.") && strings.HasSuffix(key, ".id-columns") {
+				c.note(Action, key, "if the record's key has other fields, give this table its key in overrides")
+			}
+		}
+	}
+}
+
 const autoCreate, evolveSchema = "iceberg.tables.auto-create-enabled", "iceberg.tables.evolve-schema-enabled"
 
 // keepsColumns reports whether the connector leaves the columns to the user, and its records have no schema.
 func (c *connector) keepsColumns() bool {
-	return !c.flag(autoCreate) && !c.flag(evolveSchema) && c.class("value.converter") == "JsonConverter" && c.choice("value.converter.schemas.enable", "true", "false") == "false"
+	return !c.upserts() && !c.flag(autoCreate) && !c.flag(evolveSchema) && c.class("value.converter") == "JsonConverter" && c.choice("value.converter.schemas.enable", "true", "false") == "false"
 }
 
 func (c *connector) upserts() bool {
-	return c.flag("iceberg.tables.upsert-mode-enabled") || c.has(cdcField)
+	return c.flag(upsertMode) || c.has(cdcField)
 }
 
 // setting returns the name of a table's own setting if it has one, and otherwise that of the default.
@@ -58,6 +98,29 @@ func convertIceberg(c *connector) string {
 			r.options.set("partition_by", terms)
 		}
 	}
+	iceberg.set("roll.age", "5m") // the connector's default
+	c.setMillis(iceberg, "roll.age", "iceberg.control.commit.interval-ms", time.Second, 24*time.Hour)
+	c.convertTableProperties(iceberg)
+	if c.upserts() {
+		c.replicateToNewTables(routes)
+	} else {
+		c.continueTables(iceberg)
+	}
+	c.noteAWSKeys(catalog+"s3.access-key-id", catalog+"s3.secret-access-key")
+	return "table"
+}
+
+// convertTableProperties converts the properties for which the sink has options.
+func (c *connector) convertTableProperties(iceberg *tree) {
+	const onCreate, onWrite, codec = "iceberg.tables.auto-create-props.", "iceberg.tables.write-props.", "write.parquet.compression-codec"
+	if version := c.bounded(onCreate+"format-version", 2, 3); version > 0 {
+		iceberg.set("format_version", version)
+	}
+	c.setCompression(iceberg, c.first(onWrite+codec, onCreate+codec), "zstd", map[string]string{"zstd": "zstd", "snappy": "snappy", "uncompressed": "none"})
+}
+
+// continueTables converts a connector that appends rows.
+func (c *connector) continueTables(iceberg *tree) {
 	c.note(Action, "iceberg.tables", "twgd adds metadata columns to the table; `twgd validate --connect` checks an existing one")
 	creates, evolves := c.flag(autoCreate), c.flag(evolveSchema)
 	iceberg.set("create", creates || evolves || c.keepsColumns())
@@ -68,35 +131,59 @@ func convertIceberg(c *connector) string {
 	case creates != evolves:
 		c.note(Unsupported, c.first(evolveSchema, autoCreate), "create: true both creates the table and adds columns")
 	}
-	upserts, lacksColumns := c.upserts(), slices.ContainsFunc(routes, func(r route) bool { return !c.has(c.setting(r, "id-columns")) })
-	byRecordKey := lacksColumns || c.marksDeletes() && slices.ContainsFunc(routes, func(r route) bool { return !c.chain.passesOn(c.list(c.setting(r, "id-columns"))) })
-	if c.typed && (c.chain.unwrapped && c.has("key.converter") || upserts && byRecordKey) { // a delete takes its key columns from it
+	if evolves && c.schemaless() {
+		c.note(Unsupported, evolveSchema, "a struct gains no members: an object with a new member is also stored in _extra, a new object gets a column of JSON text, and a new number a double unless it is an id")
+	}
+	iceberg.set("snapshots.keep", 0)
+	c.note(Action, "iceberg.tables", "like the connector, twgd expires no snapshots; if no other job does, remove snapshots.keep")
+	c.skipTombstones("connector.class")
+}
+
+// replicateToNewTables converts the modes in which Tabular's connector replaces rows.
+func (c *connector) replicateToNewTables(routes []route) {
+	c.used[autoCreate] = true
+	c.used[evolveSchema] = true
+	c.note(Action, c.first(cdcField, upsertMode), "twgd cannot continue a table with the connector's upserts, so it fills a new one, whose name ends in "+c.suffix()+
+		", with all fields and from the start of the topics; if they no longer have every row, have the source send a new snapshot. Then point readers at the new table")
+	lacksColumns := func(r route) bool { return !c.has(c.setting(r, "id-columns")) }
+	changesColumns := func(r route) bool { return !c.chain.passesOn(c.list(c.setting(r, "id-columns"))) }
+	byRecordKey := slices.ContainsFunc(routes, lacksColumns) || c.marksDeletes() && slices.ContainsFunc(routes, changesColumns)
+	if c.typed && (c.chain.unwrapped && c.has("key.converter") || byRecordKey) { // a delete takes its key columns from it
 		if key := c.decoding("key"); key != nil {
 			c.stream.set("decode.key", key)
 		}
 	}
-	iceberg.set("roll.age", "5m") // the connector's default
-	c.setMillis(iceberg, "roll.age", "iceberg.control.commit.interval-ms", time.Second, 24*time.Hour)
-	for i := 0; upserts && i < len(routes); i++ {
-		c.convertUpserts(routes[i].options, c.setting(routes[i], "id-columns"), byRecordKey)
+	c.chain.removesRows = c.deletesByEvent()
+	for _, r := range routes {
+		c.convertUpserts(r.options, c.setting(r, "id-columns"), byRecordKey)
 	}
 	if c.marksDeletes() {
 		c.filterDeletes(byRecordKey)
 	}
-	c.noteAWSKeys(catalog+"s3.access-key-id", catalog+"s3.secret-access-key")
-	return "table"
+	if c.chain.removesRows {
+		c.convertTruncates(false)
+	}
 }
+
+// readsOperation reports whether cdc-field names the field in which a transform puts the operation of a change event.
+func (c *connector) readsOperation() bool {
+	field := c.get(cdcField)
+	return field != "" && (field == c.chain.operationField || c.chain.cdcTarget != "" && field == "_cdc.op")
+}
+
+// deletesByEvent reports whether a delete event removes its row. It must reach the connector with a value.
+func (c *connector) deletesByEvent() bool { return c.readsOperation() && c.chain.deleteAsRow != nil }
 
 // marksDeletes reports whether a field of the rows says that they are deleted, instead of a change event.
 func (c *connector) marksDeletes() bool {
-	return c.has(cdcField) && (c.chain.cdcTarget == "" || c.get(cdcField) != "_cdc.op")
+	return c.has(cdcField) && !c.readsOperation()
 }
 
 // filterDeletes converts such a field to a filter, which removes the record's row. The connector deletes if the
 // field starts with a D. byRecordKey means that the id columns are unknown, or that a transform computes them.
 func (c *connector) filterDeletes(byRecordKey bool) {
-	if c.chain.cdcTarget != "" {
-		c.fail(cdcField, "with DebeziumTransform it must be _cdc.op")
+	if c.chain.unwrapped {
+		c.fail(cdcField, "with change events, it must name their operation, as _cdc.op or __op does")
 	}
 	if byRecordKey && c.chain.key.replaced() {
 		c.fail(cdcField, "a field can delete rows only by id-columns that no transform changes, or by the record's own key; set id-columns, or remove the transform")
@@ -122,21 +209,12 @@ func (c *connector) convertUpserts(iceberg *tree, idColumns string, byRecordKey 
 		if !c.marksDeletes() || !byRecordKey {
 			iceberg.set("key_from", "value")
 		}
-		if c.marksDeletes() && !byRecordKey && c.keepsColumns() {
-			c.declareAsText(c.list(idColumns))
-		}
 	} else if !c.marksDeletes() {
 		c.note(Action, idColumns, "the table's identifier fields are filled from the record's key; if only the value has them, set key and key_from: value")
 	}
-	if !c.has(cdcField) {
+	if !c.marksDeletes() && !c.deletesByEvent() {
 		iceberg.set("deletes", "ignore")
 	}
-}
-
-// declareAsText gives columns to fields that a query would otherwise leave in _extra. The sink converts them to the
-// types of its table.
-func (c *connector) declareAsText(fields []string) {
-	c.stream.set("decode.value.columns", &tree{literals(fields), slices.Repeat([]any{"text"}, len(fields))})
 }
 
 var (
@@ -147,50 +225,10 @@ var (
 // partitioning converts terms such as bucket(id, 16), whose arguments twgd takes in Spark's order.
 func (c *connector) partitioning(key string) (terms []string) {
 	for _, term := range partitionTerm.FindAllString(c.get(key), -1) {
+		if c.chain.cdcTarget != "" && strings.Contains(term, "_cdc.") {
+			c.fail(key, "in twgd, _cdc is JSON text, which cannot partition a table; use __kafka_timestamp or a field of the row")
+		}
 		terms = append(terms, literal(widthLast.ReplaceAllString(strings.TrimSpace(term), "($2, $1)")))
 	}
 	return terms
-}
-
-func (c *connector) convertCatalog(iceberg *tree) {
-	t, kind := &tree{}, c.first(catalog+"catalog-impl", catalog+"type")
-	iceberg.set("catalog", t)
-	region := c.plain(catalog+"client.region", "us-east-1")
-	switch strings.TrimSuffix(strings.ToLower(c.class(kind)), "catalog") {
-	case "rest":
-		t.set("uri", c.url(catalog+"uri"))
-		t.setGiven("warehouse", c.plain(catalog+"warehouse", "warehouse"))
-		c.catalogLogin(t)
-	case "glue":
-		if region == "" {
-			region = c.variable(catalog+"client.region", "region", "the AWS region", "us-east-1")
-		}
-		t.set("uri", "https://glue."+region+".amazonaws.com/iceberg")
-		t.setGiven("warehouse", c.plain(catalog+"glue.id", "123456789012"))
-		t.set("sigv4.service", "glue")
-		t.set("sigv4.region", region)
-		iceberg.setGiven("location", c.plain(catalog+"warehouse", "s3://bucket/warehouse"))
-		c.note(Action, kind, "twgd uses Glue's Iceberg REST endpoint; `twgd validate --connect` checks access to it")
-	default:
-		c.fail(kind, "twgd supports only REST catalogs and AWS Glue; use your catalog's REST endpoint with type rest")
-	}
-	t.setGiven("storage", c.storage(region, catalog+"s3.endpoint", c.flag(catalog+"s3.path-style-access")))
-}
-
-func (c *connector) catalogLogin(t *tree) {
-	switch {
-	case c.flag(catalog+"rest.sigv4-enabled") || c.settings[catalog+"rest.auth.type"].value == "sigv4":
-		c.used[catalog+"rest.auth.type"] = true
-		t.set("sigv4.service", cmp.Or(c.plain(catalog+"rest.signing-name", "glue"), "execute-api"))
-		t.setGiven("sigv4.region", c.plain(catalog+"rest.signing-region", "us-east-1"))
-	case c.has(catalog + "credential"):
-		if c.has(catalog + "oauth2-server-uri") {
-			t.set("oauth2.token_url", c.url(catalog+"oauth2-server-uri"))
-		}
-		t.set("oauth2.client_id", c.variable(catalog+"credential", "catalog_client_id", "the part before the colon", secretSample))
-		t.set("oauth2.client_secret", c.variable(catalog+"credential", "catalog_client_secret", "the part after the colon", secretSample))
-		t.set("oauth2.scope", cmp.Or(c.plain(catalog+"scope", "scope"), "catalog"))
-	case c.has(catalog + "token"):
-		t.set("token", c.secret(catalog+"token", "catalog_token"))
-	}
 }

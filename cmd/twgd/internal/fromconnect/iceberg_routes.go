@@ -27,7 +27,7 @@ func (c *connector) fixedRoutes(tables []string) (routes []route) {
 		default:
 			r.where = c.fieldText(routeField) + " ~ " + quoteText(c.wholeMatch(regex).String())
 		}
-		r.options.set("table", literal(table))
+		r.options.set("table", literal(table+c.suffix()))
 		routes = append(routes, r)
 	}
 	switch {

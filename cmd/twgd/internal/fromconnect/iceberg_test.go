@@ -8,7 +8,7 @@ import (
 func TestIcebergDecodesTheKeysOfChangeEvents(t *testing.T) {
 	const sink = "name=a\nconnector.class=IcebergSink\ntopics=t\niceberg.tables=n.t\niceberg.catalog.type=rest\niceberg.catalog.uri=http://c\n" +
 		"value.converter=AvroConverter\nvalue.converter.schema.registry.url=http://r\n"
-	const changes = "transforms=d\ntransforms.d.type=DebeziumTransform\n"
+	const changes = "transforms=d\ntransforms.d.type=DebeziumTransform\niceberg.tables.cdc-field=_cdc.op\niceberg.tables.default-id-columns=id\n"
 	const avroKey = "key.converter=AvroConverter\nkey.converter.schema.registry.url=http://r\n"
 	for own, want := range map[string]string{
 		changes + avroKey: "registry: a",
@@ -19,7 +19,7 @@ func TestIcebergDecodesTheKeysOfChangeEvents(t *testing.T) {
 	} {
 		got := convert(t, File{"f", []byte(sink + own)}, Options{})
 		_, key, _ := strings.Cut(got, "      key:\n")
-		key, _, _ = strings.Cut(key, "    sinks:")
+		key, _, _ = strings.Cut(key, "    tables:")
 		if key = strings.Join(strings.Fields(key), " "); key != want {
 			t.Errorf("with %q, decode.key is %q, want %q:\n%s", own, key, want, got)
 		}
@@ -37,7 +37,7 @@ func TestIcebergTablesBecomeSinks(t *testing.T) {
 		routed:              `where (("a")."b")."c"::text ~ '^(?:it''s)$'`,
 		routed + schemaless: `where ("_extra" -> 'a' -> 'b' ->> 'c') ~`,
 		routed + schemaless + "iceberg.tables.auto-create-enabled=true":                        `where ("a" -> 'b' ->> 'c') ~`,
-		twoTables + "iceberg.tables.upsert-mode-enabled=true\niceberg.table.n.y.id-columns=id": "- name: r2_y iceberg: table: n.y keep: latest key: [id] key_from: value deletes: ignore catalog:",
+		twoTables + "iceberg.tables.upsert-mode-enabled=true\niceberg.table.n.y.id-columns=id": "- name: r2_y iceberg: table: n.y_twgd keep: latest key: [id] key_from: value deletes: ignore catalog:",
 	} {
 		if got := convert(t, File{"f", []byte(settings)}, Options{}); !strings.Contains(strings.Join(strings.Fields(got), " "), want) {
 			t.Errorf("%s is missing:\n%s", want, got)
@@ -67,7 +67,6 @@ func TestIcebergDeleteMarkerBecomesAFilter(t *testing.T) {
 		{"", `where coalesce("op"::text, '') !~* '^\s*d' sinks: - name: table from: t1_deletes`, byValue},
 		{"transforms=k\n" + newKey, "from: t1_deletes", byValue},
 		{"transforms=c\ntransforms.c.type=Cast$Value\ntransforms.c.spec=n:string", "from: t2_deletes", byValue},
-		{"iceberg.tables.auto-create-enabled=false\niceberg.tables.evolve-schema-enabled=false\nvalue.converter.schemas.enable=false", "columns: id: text", byValue},
 		{"transforms=c\n" + castID, "key: format: json", byRecordKey},
 	} {
 		got := strings.Join(strings.Fields(convert(t, File{"f", []byte(marked + c.more)}, Options{})), " ")

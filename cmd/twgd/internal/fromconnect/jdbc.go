@@ -13,52 +13,73 @@ func convertJDBC(c *connector) string {
 	pg := c.sinkOptions
 	c.sink.set("postgres", pg)
 	pg.set("dsn", c.dsn())
-	c.jdbcTable(pg)
-	creates, evolves := c.flag("auto.create"), c.flag("auto.evolve")
-	if c.choice("schema.evolution", "none", "basic") == "basic" {
-		creates, evolves = true, true
-	}
-	pg.set("create", creates || evolves)
-	if creates != evolves {
-		c.note(Unsupported, c.first("auto.evolve", "auto.create"), "create: true both creates tables and adds columns")
-	}
+	pg.set("table", "") // its name depends on the write mode
+	c.convertEvolution(pg)
 	if c.typed {
 		pg.set("rows", "typed")
 	}
 	if n := c.bounded("batch.size", 1, 10_000_000); n > 0 {
 		pg.set("batch.rows", n)
 	}
-	for _, key := range []string{"fields.whitelist", "field.include.list", "field.exclude.list"} {
-		if c.has(key) {
-			c.note(Unsupported, key, "every field is written, including those that this setting leaves out")
-		}
-	}
 	c.convertWriteMode(pg)
+	c.jdbcTable(pg)
 	return "db"
 }
 
+func (c *connector) convertEvolution(pg *tree) {
+	if c.kind == debeziumJDBC {
+		pg.set("create", c.choice("schema.evolution", "none", "basic") == "basic")
+	} else {
+		creates, evolves := c.flag("auto.create"), c.flag("auto.evolve")
+		pg.set("create", creates || evolves)
+		if creates != evolves {
+			c.note(Unsupported, c.first("auto.evolve", "auto.create"), "create: true both creates tables and adds columns")
+		}
+	}
+}
+
+// quotesNames reports whether the connector quotes names. Otherwise PostgreSQL puts them in lower case.
+func (c *connector) quotesNames() bool {
+	switch {
+	case c.kind == debeziumJDBC:
+		return c.flag("quote.identifiers")
+	case c.has("sql.quote.identifiers"): // Aiven's name
+		return c.flag("sql.quote.identifiers")
+	}
+	return c.choice("quote.sql.identifiers", "always", "never") == "always"
+}
+
 func (c *connector) convertWriteMode(pg *tree) {
-	modeKey, fieldsKey := c.first("primary.key.mode", "pk.mode"), c.first("primary.key.fields", "pk.fields")
+	modeKey, fieldsKey := "pk.mode", "pk.fields"
+	if c.kind == debeziumJDBC {
+		modeKey, fieldsKey = "primary.key.mode", "primary.key.fields"
+	}
 	mode := c.choice("insert.mode", "insert", "upsert", "update", "multi")
 	from := c.choice(modeKey, "none", "kafka", "record_key", "record_value", "record_header")
-	deletes := c.flag("delete.enabled")
-	if mode != "upsert" && mode != "update" && !deletes || from != "record_key" && from != "record_value" {
-		c.noteAppending(modeKey, from)
-		return
+	switch replaces := mode == "upsert" || c.flag("delete.enabled"); {
+	case mode == "update":
+		c.fail("insert.mode", "the connector skips a record whose key has no row, but twgd would insert it; if that is acceptable, set upsert")
+	case from == "record_header":
+		c.fail(modeKey, "twgd takes key columns only from a record's key or value")
+	case replaces && (from == "record_key" || from == "record_value"):
+		c.convertReplica(pg, fieldsKey, from == "record_value")
+	default:
+		c.convertAppending(modeKey, from, fieldsKey)
 	}
-	if mode == "update" {
-		c.note(Unsupported, "insert.mode", "a key that has no row is inserted")
-	}
+}
+
+func (c *connector) convertReplica(pg *tree, fieldsKey string, fromValue bool) {
 	pg.set("keep", "latest")
 	c.chain.keepsLatest = true
 	c.note(Action, "insert.mode", "an existing table needs twgd's metadata columns; with create: true its owner adds them, and otherwise the status shows the ALTER TABLE")
-	fields, fromValue := c.list(fieldsKey), from == "record_value"
+	fields := c.list(fieldsKey)
 	if !fromValue {
 		fields, fromValue = c.keyColumns(fieldsKey, fields)
 	}
 	if len(fields) > 0 {
 		pg.set("key", literals(fields))
 	}
+	var valueKey []string
 	switch {
 	case !c.typed:
 		c.fail("value.converter", "upserts need a converter that yields fields")
@@ -70,14 +91,46 @@ func (c *connector) convertWriteMode(pg *tree) {
 		c.fail(fieldsKey, "list the fields that identify a row")
 	default:
 		pg.set("key_from", "value")
+		valueKey = fields
 	}
-	if !deletes || fromValue || c.chain.ignoresDeletes {
-		pg.set("deletes", "ignore")
+	c.convertFieldLists(valueKey)
+	if c.flag("delete.enabled") && !fromValue && !c.chain.ignoresDeletes {
+		c.chain.removesRows = c.chain.hasTombstones
+		c.convertTruncates(c.appliesTruncates())
+		return
+	}
+	pg.set("deletes", "ignore")
+	c.refuseTruncates()
+}
+
+// appliesTruncates reports whether the connector empties its table on a truncate event. A transform that unwraps events drops those.
+func (c *connector) appliesTruncates() bool {
+	return c.kind == debeziumJDBC && c.flag("truncate.enabled") && !c.chain.dropsTruncates
+}
+
+func (c *connector) refuseTruncates() {
+	if c.appliesTruncates() {
+		c.fail("truncate.enabled", "twgd applies truncates only to a table with one row per key, and only together with deletes; set delete.enabled, or remove the setting")
 	}
 }
 
-func (c *connector) noteAppending(modeKey, from string) {
-	if from != "none" && from != "kafka" {
+func (c *connector) convertAppending(modeKey, from, fieldsKey string) {
+	c.refuseTruncates()
+	if c.kind == debeziumJDBC || c.chain.unwrapped { // otherwise a tombstone would have stopped the connector
+		c.skipTombstones("connector.class")
+	}
+	var valueKey []string
+	switch from {
+	case "record_value":
+		valueKey = c.list(fieldsKey)
+	case "record_key":
+		valueKey = c.list(fieldsKey)
+		c.note(Action, modeKey, "twgd fills the key columns from the value; if only the record's key has them, use keep: latest")
+	}
+	c.convertFieldLists(valueKey)
+	if from == "kafka" {
+		c.addCoordinates(fieldsKey)
+	} else if from != "none" {
 		c.note(Unsupported, modeKey, "each record becomes a row, identified by _twg_record_id; for one row per key, use keep: latest")
 	}
 	c.note(Action, "insert.mode", "twgd appends rows with metadata columns: use a new table, or add these columns to the connector's")
@@ -108,6 +161,11 @@ func (c *connector) dsn() string {
 	if err != nil {
 		c.fail(key, "the parameters are not URL-encoded")
 	}
+	for _, name := range []string{"ssl", "sslmode", "sslrootcert", "sslcert", "sslkey", "currentSchema"} { // Confluent's sink passes these to the driver
+		if c.has("connection."+name) && !given.Has(name) {
+			given.Set(name, c.get("connection."+name))
+		}
+	}
 	query := c.dsnParameters(given)
 	if c.has("connection.password") || given.Has("password") {
 		c.note(Action, c.first("connection.password", key), "put the password into the environment variable PGPASSWORD, or into ~/.pgpass")
@@ -135,6 +193,7 @@ func (c *connector) dsnParameters(given url.Values) url.Values {
 		case name == "ssl" && given.Get(name) != "false" && !given.Has("sslmode"):
 			query.Set("sslmode", "verify-full")
 		case name == "password" || name == "ssl":
+		case name == "stringtype" || name == "reWriteBatchedInserts": // they concern only how the driver sends values
 		case parameterName.MatchString(name) && given.Get(name) != "":
 			c.note(Unsupported, "connection.url", "the parameter "+name)
 		default:

@@ -28,6 +28,13 @@ func (t *tree) set(path string, value any) {
 	}
 }
 
+// setAfter adds a key after another one.
+func (t *tree) setAfter(before, key string, value any) {
+	i := slices.Index(t.keys, before) + 1
+	t.keys = slices.Insert(t.keys, i, key)
+	t.values = slices.Insert(t.values, i, value)
+}
+
 // setGiven is set, unless the value is empty.
 func (t *tree) setGiven(path, value string) {
 	if value != "" {

@@ -68,17 +68,50 @@ type naming struct {
 	rules topicname.Rules
 }
 
+// lowerCase returns the naming that gives the same names in lower case. topics is empty if they are not known.
+func (n naming) lowerCase(topics []string) naming {
+	n.name = strings.ToLower(n.name)
+	hasCapitals := func(topic string) bool { return n.rules.Apply(topic) != strings.ToLower(n.rules.Apply(topic)) }
+	if len(topics) == 0 || slices.ContainsFunc(topics, hasCapitals) {
+		n.rules = append(slices.Clone(n.rules), topicname.Rule{Match: ".+", Replace: "$L$0"})
+	}
+	return n
+}
+
+// bySchema returns the naming for a Postgres replica that takes the schema from the name, which may be table,
+// schema.table or database.schema.table.
+func (n naming) bySchema() naming {
+	rules := slices.Clone(n.rules)
+	if n.name != topicname.Placeholder {
+		rules = append(rules, topicname.Rule{Match: ".+", Replace: strings.ReplaceAll(n.name, topicname.Placeholder, "$0")})
+	}
+	return naming{"{schema}.{table}", append(rules, topicname.Rule{Match: `^[^.]+\.([^.]+\.[^.]+)$`, Replace: "$1"})}
+}
+
+// schemaAndTable matches the topic of a change event.
+const schemaAndTable = `^(?:.*\.)?([^.]+)\.([^.]+)$`
+
 // fromSource returns the naming for a format with the schema and the table of a change event's source. Debezium's
 // topics end in both.
 func (c *connector) fromSource(key, format, schema, table string) naming {
 	c.note(Action, key, "the names are taken from the end of the topic, which must be schema.table as Debezium writes it")
-	rule := topicname.Rule{Match: `^(?:.*\.)?([^.]+)\.([^.]+)$`, Replace: strings.NewReplacer(schema, "$1", table, "$2").Replace(format)}
-	n := naming{topicname.Placeholder, topicname.Rules{rule}}
+	rule := topicname.Rule{Match: schemaAndTable, Replace: strings.NewReplacer(schema, "$1", table, "$2").Replace(format)}
 	if strings.ContainsAny(strings.NewReplacer(schema, "", table, "").Replace(format), "${}") {
 		c.fail(key, "it has a placeholder that cannot be converted")
 	}
-	if qualifier, rest, ok := strings.Cut(rule.Replace, "."); ok && !strings.Contains(qualifier, "$") {
-		n.name, n.rules[0].Replace = qualifier+"."+n.name, rest
+	return topicNaming(topicname.Rules{rule})
+}
+
+// topicNaming returns the naming by these rules. If the last of them gives all names the same qualifier, it becomes a part of the name.
+func topicNaming(rules topicname.Rules) naming {
+	n := naming{topicname.Placeholder, slices.Clone(rules)}
+	if len(rules) == 0 {
+		return n
+	}
+	last := &n.rules[len(rules)-1]
+	if qualifier, rest, ok := strings.Cut(last.Replace, "."); ok && !strings.Contains(qualifier, "$") {
+		n.name = qualifier + "." + n.name
+		last.Replace = rest
 	}
 	return n
 }
@@ -99,12 +132,15 @@ func (c *connector) setTable(sink *tree, key string, n naming) {
 	case len(names) == 1:
 		n = naming{name: name}
 	case len(qualifiers) == 1 && qualifier == own:
-	case len(qualifiers) == 1 && strings.HasSuffix(n.name, topicname.Placeholder) && own == "":
-		n = naming{qualifier + topicname.Placeholder, append(n.rules, topicname.Rule{Match: `^.*\.`})}
-	case len(qualifiers) > 1 || len(n.rules) == 0 || strings.Contains(n.rules[len(n.rules)-1].Replace, "."):
+	case len(qualifiers) == 1 && own == "":
+		n = naming{qualifier + n.name[strings.Index(n.name, topicname.Placeholder):], append(n.rules, topicname.Rule{Match: `^.*\.`})}
+	case len(c.topics) == 0 && slices.ContainsFunc(n.rules, removesDots):
+	case c.kind.family == "jdbc" && c.chain.keepsLatest && own == "":
+		n = n.bySchema()
+	default:
 		c.note(Action, key, "dots in a topic's name stay in its table's name, which differs from Connect; check the names of existing tables")
 	}
-	if parts := strings.Split(n.name, "."); len(parts) == 3 && slices.Contains(c.sink.keys, "postgres") { // database.schema.table
+	if parts := strings.Split(n.name, "."); len(parts) == 3 && c.kind.family == "jdbc" { // database.schema.table
 		n.name = parts[1] + "." + parts[2]
 	}
 	sink.set("table", literal(n.name))
@@ -116,19 +152,34 @@ func (c *connector) setTable(sink *tree, key string, n naming) {
 		rules = append(rules, rule)
 	}
 	if len(rules) > 0 {
-		sink.set("rename_topic", rules)
+		sink.setAfter("table", "rename_topic", rules)
 	}
+}
+
+var dotsToUnderscores = topicname.Rule{Match: `\.`, Replace: "_"}
+
+// removesDots reports whether a rule is one of those that leave no dot in a name.
+func removesDots(r topicname.Rule) bool {
+	return r == dotsToUnderscores || r.Match == schemaAndTable && !strings.Contains(r.Replace, ".")
 }
 
 // jdbcTable converts the table's name of a JDBC sink.
 func (c *connector) jdbcTable(pg *tree) {
-	key := c.first("collection.name.format", "table.name.format")
-	format, debezium := cmp.Or(c.get(key), "${topic}"), strings.HasPrefix(c.get("connector.class"), "io.debezium.")
+	key := "table.name.format"
+	if c.kind == debeziumJDBC {
+		key = c.first("collection.name.format", key)
+	}
+	format := cmp.Or(c.get(key), "${topic}")
 	n := naming{strings.ReplaceAll(format, "${topic}", topicname.Placeholder), c.chain.renames}
-	if debezium && strings.Contains(format, "${source.") {
+	if c.kind == debeziumJDBC && strings.Contains(format, "${source.") {
 		n = c.fromSource(key, format, "${source.schema}", "${source.table}")
-	} else if debezium {
-		n.rules = append(n.rules, topicname.Rule{Match: `\.`, Replace: "_"})
+	} else if c.kind == debeziumJDBC {
+		n.rules = append(n.rules, dotsToUnderscores)
+	}
+	if !c.quotesNames() {
+		n = n.lowerCase(c.topics)
+	} else if c.flag("auto.create") || c.flag("auto.evolve") || c.has("schema.evolution") {
+		c.note(Unsupported, c.first("quote.identifiers", "quote.sql.identifiers"), "existing columns keep their capital letters, but twgd gives new columns lower-case names")
 	}
 	c.setTable(pg, key, n)
 }

@@ -11,29 +11,27 @@ import (
 
 func convertS3(c *connector) string {
 	sink := c.sinkOptions
-	sink.set("to", c.bucket())
-	c.note(Action, "topics.dir", "files go to a new folder, "+c.name+", with other names and with metadata columns; point readers at it")
+	pathStyle := c.choice("s3.path.style.access.enabled", "true", "false") == "true" && c.has("store.url")
+	storage := c.storage(c.plain("s3.region", "us-east-1"), "store.url", pathStyle)
+	sink.set("to", c.location("s3.bucket.name", cmp.Or(c.get("topics.dir"), "topics"), storage))
+	c.noteNewFolder("topics.dir")
 	c.noteRouters()
 	switch class := c.class("format.class"); class {
 	case "AvroFormat":
-		c.toFiles(sink, "avro")
+		c.toFiles(sink, "avro", "format.class")
 		c.setCompression(sink, "avro.codec", "deflate", map[string]string{"null": "none", "deflate": "deflate", "snappy": "snappy", "zstandard": "zstd"})
 	case "JsonFormat":
-		c.toFiles(sink, "ndjson")
+		c.toFiles(sink, "ndjson", "format.class")
+		c.keepJSONValues("format.class")
 		c.setCompression(sink, "s3.compression.type", "no compression", map[string]string{"none": "none", "gzip": "gzip"})
 	default:
-		if c.sink.set("parquet", sink); class != "ParquetFormat" {
+		if class != "ParquetFormat" {
 			c.note(Unsupported, "format.class", "twgd writes Parquet; raw keeps the original bytes")
 		}
-		if c.typed {
-			sink.set("rows", "typed")
-		}
-		c.setCompression(sink, "parquet.codec", "zstd", map[string]string{"snappy": "snappy", "zstd": "zstd", "none": "none", "uncompressed": "none"})
+		c.toParquet(sink, "parquet.codec")
 	}
 	sink.setGiven("partition_by", c.period())
-	if n := c.bounded("flush.size", 1, math.MaxInt32); n > 0 {
-		sink.set("roll.rows", n)
-	}
+	c.setRows(sink, "flush.size")
 	age := "rotate.interval.ms"
 	if scheduled := c.number("rotate.schedule.interval.ms"); scheduled > 0 && (c.number(age) == 0 || scheduled < c.number(age)) {
 		age = "rotate.schedule.interval.ms"
@@ -41,22 +39,61 @@ func convertS3(c *connector) string {
 	if c.setMillis(sink, "roll.age", age, time.Second, 24*time.Hour); c.number(age) == 0 {
 		c.note(Action, age, "twgd also closes a file after roll.age, by default one minute; raise it for larger files")
 	}
-	if c.choice("behavior.on.null.values", "write", "ignore", "fail") != "write" {
-		c.note(Unsupported, "behavior.on.null.values", "a tombstone becomes a row with __kafka_tombstone set")
+	if c.choice("behavior.on.null.values", "fail", "ignore", "write") != "write" {
+		c.skipTombstones("behavior.on.null.values")
+	}
+	storesKeys, storesHeaders := c.flag("store.kafka.keys"), c.flag("store.kafka.headers")
+	c.chain.keepsMetadata = storesKeys || storesHeaders
+	if c.chain.keepsMetadata {
+		c.note(Unsupported, c.first("store.kafka.keys", "store.kafka.headers"), "the key and the headers are both in each row, and not in files of their own")
+	} else {
+		c.omitKeyAndHeaders()
 	}
 	c.noteAWSKeys("aws.access.key.id", "aws.secret.access.key")
 	return "lake"
 }
 
-// toFiles makes sink a files sink, whose rows are typed if the stream decodes.
-func (c *connector) toFiles(sink *tree, format string) {
+func (c *connector) noteNewFolder(key string) {
+	c.note(Action, key, "files go to a new folder, "+c.name+", with other names and with metadata columns; point readers at it")
+}
+
+func (c *connector) setRows(sink *tree, key string) {
+	if n := c.bounded(key, 1, math.MaxInt32); n > 0 {
+		sink.set("roll.rows", n)
+	}
+}
+
+func (c *connector) toParquet(sink *tree, codecKey string) {
+	c.sink.set("parquet", sink)
+	if c.typed {
+		sink.set("rows", "typed")
+	}
+	c.setCompression(sink, codecKey, "zstd", map[string]string{"snappy": "snappy", "zstd": "zstd", "none": "none", "uncompressed": "none"})
+}
+
+// toFiles makes sink a files sink, whose rows are typed if the stream decodes. key is the setting of the format.
+func (c *connector) toFiles(sink *tree, format, key string) {
 	c.sink.set("files", sink)
 	sink.set("format", format)
-	switch {
-	case !c.typed:
-		c.note(Action, "format.class", "values are not decoded, so each is stored as bytes in __kafka_value; set decode.value to get their fields")
-	case format == "ndjson":
-		c.note(Action, "format.class", "files end in .ndjson; dates and times are ISO 8601 text, and decimals are numbers")
+	if !c.typed {
+		c.note(Action, key, "values are not decoded, so each is stored as bytes in __kafka_value; set decode.value to get their fields")
+	}
+}
+
+// keepJSONValues makes JSON without a schema reach JSON files as it was sent, and notes the cases in which it does not.
+func (c *connector) keepJSONValues(key string) {
+	if !c.typed {
+		return
+	}
+	if c.plainJSON() && !c.chain.computes {
+		c.stream.set("decode.value.others", "json")
+	} else if c.schemaless() {
+		c.note(Unsupported, key, "the transforms need typed fields, so 3 may be written as 3.0, and a value of another type than the field's first goes to _extra")
+	}
+	if c.schemaless() {
+		c.note(Action, key, "files end in .ndjson, and a field that a record lacks is written as null")
+	} else {
+		c.note(Action, key, "files end in .ndjson; dates and times of a schema are ISO 8601 text, and decimals are numbers")
 	}
 }
 
@@ -78,15 +115,14 @@ func (c *connector) noteAWSKeys(id, secret string) {
 
 var bucketName = regexp.MustCompile(`^([\w.-]+|\$\{\w+\})$`)
 
-func (c *connector) bucket() string {
-	name := c.plain("s3.bucket.name", "bucket")
+// location returns the URL of a folder in the bucket that a setting names.
+func (c *connector) location(bucketKey, folder, query string) string {
+	name := c.plain(bucketKey, "bucket")
 	if !bucketName.MatchString(name) {
-		c.fail("s3.bucket.name", "expected the name of a bucket")
+		c.fail(bucketKey, "expected the name of a bucket")
 	}
-	folder := &url.URL{Path: strings.Trim(cmp.Or(c.get("topics.dir"), "topics"), "/")}
-	pathStyle := c.choice("s3.path.style.access.enabled", "true", "false") == "true" && c.has("store.url")
-	query := c.storage(c.plain("s3.region", "us-east-1"), "store.url", pathStyle)
-	return strings.TrimSuffix(strings.TrimSuffix("s3://"+name+"/"+folder.EscapedPath(), "/")+"?"+query, "?")
+	escaped := (&url.URL{Path: strings.Trim(folder, "/")}).EscapedPath()
+	return strings.TrimSuffix(strings.TrimSuffix("s3://"+name+"/"+escaped, "/")+"?"+query, "?")
 }
 
 // storage returns the query of an s3:// location.

@@ -13,16 +13,7 @@ func (c *connector) convertSource() {
 	c.stream.set("source.kafka", kafka)
 	kafka.set("brokers", c.brokers())
 	c.convertTopics(kafka)
-	group := c.first("iceberg.connect.group-id", consumer+"group.id")
-	if !c.has(group) && !c.has("name") {
-		c.fail("name", "missing; it determines the consumer group whose offsets twgd continues from")
-	}
-	if strings.ContainsFunc(c.get("name"), unicode.IsControl) {
-		c.fail("name", "contains a control character, which Connect does not allow")
-	}
-	kafka.set("group", cmp.Or(c.plain(group, "group"), "connect-"+literal(c.get("name"))))
-	kafka.set("start", "committed")
-	c.note(Action, "name", "stop the connector; twgd continues from the offsets of its consumer group")
+	c.convertPosition(kafka)
 	if key := consumer + "auto.offset.reset"; c.choice(key, "earliest", "latest", "none") != "earliest" {
 		c.note(Unsupported, key, "a partition without a committed offset is read from its start")
 	}
@@ -33,6 +24,34 @@ func (c *connector) convertSource() {
 	c.setMillis(kafka, "session_timeout", consumer+"session.timeout.ms", time.Second, 30*time.Minute)
 	c.setMillis(kafka, "fetch.max_wait", consumer+"fetch.max.wait.ms", time.Millisecond, time.Minute)
 	c.convertLogin(kafka)
+}
+
+// convertPosition chooses the consumer group, and where to start.
+func (c *connector) convertPosition(kafka *tree) {
+	key, prefix := c.first("iceberg.connect.group-id", consumer+"group.id"), "connect-"
+	if c.kind == tabularIceberg { // it only falls back on Connect's group, which may be behind the table
+		c.used[key] = true
+		key, prefix = controlGroup, "cg-control-"
+	}
+	if !c.has(key) && !c.has("name") {
+		c.fail("name", "missing; it determines the consumer group whose offsets twgd continues from")
+	}
+	if strings.ContainsFunc(c.get("name"), unicode.IsControl) {
+		c.fail("name", "contains a control character, which Connect does not allow")
+	}
+	if c.kind == tabularIceberg && c.upserts() { // twgd fills a new table
+		c.used[key] = true
+		kafka.set("group", "twgd-"+c.name)
+		kafka.set("start", "earliest")
+		return
+	}
+	kafka.set("group", cmp.Or(c.plain(key, "group"), prefix+literal(c.get("name"))))
+	kafka.set("start", "committed")
+	if c.kind.family == "iceberg" {
+		c.note(Action, "name", "the connector's group can be ahead of its table: pause the producers, let the connector commit once more, and only then stop it; "+
+			"`twgd validate --connect` checks the result")
+	}
+	c.note(Action, "name", "stop the connector; twgd continues from the offsets of its consumer group")
 }
 
 func (c *connector) convertLogin(kafka *tree) {

@@ -17,12 +17,28 @@ type chain struct {
 	topic   string // SQL for the topic's name after the routers so far
 	key     recordKey
 
+	topicField topicField
+	computes   bool // a query computes a field from its value
+
 	unwrapped      bool   // change events are unwrapped
-	documents      bool   // they are from MongoDB
 	unwrapFollows  bool   // by a later transform
+	dropsTruncates bool   // a truncate event never reaches the connector
 	ignoresDeletes bool   // a delete never reaches the connector
+	hasTombstones  bool   // the tombstone after a delete event reaches the connector
+	operationField string // the field in which ExtractNewRecordState puts the operation
 	cdcTarget      string // key of the pattern for _cdc.target, with Iceberg's DebeziumTransform
-	keepsLatest    bool   // the sink has one row per key
+	deleteAsRow    *step  // the transform that gives a delete the fields of before, if any
+
+	keepsLatest   bool // the sink has one row per key
+	removesRows   bool // in the connector too, a delete removes its row
+	keepsMetadata bool // the connector stores the record's key or headers
+}
+
+// topicField is a field that a transform has filled with the name of the topic.
+type topicField struct {
+	name    string
+	renames topicname.Rules // of the routers before that transform
+	queries int             // the number of queries up to that transform
 }
 
 // changesFields reports whether a transform expects the fields of a row in the value.
@@ -73,6 +89,10 @@ var translators = map[string]func(step){
 	"io.debezium.transforms.UnwrapFromEnvelope":                        step.unwrap,
 	"org.apache.iceberg.connect.transforms.DebeziumTransform":          step.unwrapForIceberg,
 	"io.tabular.iceberg.connect.transforms.DebeziumTransform":          step.unwrapForIceberg,
+	"org.apache.iceberg.connect.transforms.KafkaMetadataTransform":     step.insertMetadata,
+	"io.tabular.iceberg.connect.transforms.KafkaMetadataTransform":     step.insertMetadata,
+	"org.apache.iceberg.connect.transforms.CopyValue":                  step.copyValue,
+	"io.tabular.iceberg.connect.transforms.CopyValue":                  step.copyValue,
 }
 
 const kafkas = "org.apache.kafka.connect.transforms."
@@ -190,13 +210,33 @@ func (t step) filter() {
 	if t.when == "" {
 		t.refuse("it drops every record")
 	}
-	t.chain.ignoresDeletes = t.chain.ignoresDeletes || t.when == isTombstone
+	if t.when == isTombstone {
+		t.chain.ignoresDeletes = true
+	}
 	where, negated := strings.CutPrefix(t.when, "not ")
 	if !negated {
 		where = "not " + where
 	}
 	t.add(query{columns: "*", where: where, dropsDeletes: t.when == isTombstone || t.when == isKafkaTombstone})
 }
+
+// skipTombstones makes an appending sink write no row for a tombstone, a delete event or a truncate event, like most
+// connectors. key is the setting that a note names.
+func (c *connector) skipTombstones(key string) {
+	if !c.typed {
+		c.note(Unsupported, key, tombstoneAsRow)
+		return
+	}
+	where := "not " + isTombstone
+	if c.chain.unwrapped {
+		where += " and _op is distinct from 't'"
+	}
+	// It is the first query, because a later one may not select _op.
+	first := query{step: step{connector: c, alias: "rows"}, columns: "*", where: where}
+	c.chain.queries = slices.Insert(slices.DeleteFunc(c.chain.queries, func(q query) bool { return q.dropsDeletes }), 0, first)
+}
+
+const tombstoneAsRow = "values are not decoded, so a tombstone becomes a row with __kafka_tombstone set"
 
 func (t step) add(q query) {
 	q.step = t
@@ -220,7 +260,7 @@ func (c *connector) writeTables() (from string) {
 		case q.columns == "*" && c.chain.keepsLatest && !q.removesRows:
 			q.refuse("with upserts, it leaves the row of a filtered record as it is, whereas twgd would remove it; leave the topic out, or filter in an earlier stream")
 		case !c.typed && q.dropsDeletes:
-			q.note(Unsupported, q.prefix+"type", "values are not decoded, so a tombstone becomes a row with __kafka_tombstone set")
+			q.note(Unsupported, q.prefix+"type", tombstoneAsRow)
 			continue
 		case !c.typed:
 			q.refuse("it needs a value converter that yields fields")
@@ -237,16 +277,20 @@ func (c *connector) writeTables() (from string) {
 		from = name
 	}
 	if len(c.tables) > 0 {
-		c.sink.keys, c.sink.values = slices.Insert(c.sink.keys, 1, "from"), slices.Insert(c.sink.values, 1, any(from))
-		if c.schemaless() { // as in Connect, a time in JSON is text
-			c.stream.set("decode.value.infer_times", "text")
-		}
+		c.sink.setAfter("name", "from", from)
 	}
 	// The key and the headers may hold what the transforms remove, and Connect's sinks do not store them.
-	if (len(c.tables) > 0 || c.chain.key.replaced()) && c.typed && !c.chain.keepsLatest {
-		c.sinkOptions.set("metadata", "key")
+	if (len(c.tables) > 0 || c.chain.key.replaced()) && !c.chain.keepsLatest && !c.chain.keepsMetadata {
+		c.omitKeyAndHeaders()
 	}
 	return from
+}
+
+// omitKeyAndHeaders leaves the record's key and headers out of typed rows.
+func (c *connector) omitKeyAndHeaders() {
+	if c.typed {
+		c.sinkOptions.set("metadata", "key")
+	}
 }
 
 func tableName(text string) string {

@@ -2,6 +2,7 @@
 #
 # No equivalent in twgd:
 #   column.mask.hash.SHA-256: these columns are excluded instead; a derived table can mask or shorten them, but raw then has their values
+#   skipped.operations: replicas apply truncates, which the connector skips; to skip them, leave truncate out of the publication's option publish
 #   decimal.handling.mode: a numeric with a precision is a decimal
 #
 # Before the first start:

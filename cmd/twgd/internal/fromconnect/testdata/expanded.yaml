@@ -5,14 +5,12 @@
 #
 # Before the first start:
 #   glue: bootstrap.servers: set source.kafka.brokers and its login, or convert again with --worker or --brokers
-#   glue: name: stop the connector; twgd continues from the offsets of its consumer group
 #   glue: iceberg.catalog.catalog-impl: twgd uses Glue's Iceberg REST endpoint; `twgd validate --connect` checks access to it
-#   glue: iceberg.tables: twgd adds metadata columns to the table; `twgd validate --connect` checks an existing one
+#   glue: iceberg.tables.upsert-mode-enabled: twgd cannot continue a table with the connector's upserts, so it fills a new one, whose name ends in _twgd, with all fields and from the start of the topics; if they no longer have every row, have the source send a new snapshot. Then point readers at the new table
 #   glue: key.converter: the worker's converter applies, and JsonConverter is assumed; check decode.key, or convert again with --worker
 #   glue: iceberg.tables.default-id-columns: the table's identifier fields are filled from the record's key; if only the value has them, set key and key_from: value
 #   json: bootstrap.servers: set source.kafka.brokers and its login, or convert again with --worker or --brokers
 #   json: name: stop the connector; twgd continues from the offsets of its consumer group
-#   json: table.name.format: dots in a topic's name stay in its table's name, which differs from Connect; check the names of existing tables
 #   json: insert.mode: an existing table needs twgd's metadata columns; with create: true its owner adds them, and otherwise the status shows the ALTER TABLE
 #   mirror: bootstrap.servers: set source.kafka.brokers and its login, or convert again with --worker or --brokers
 #   mirror: name: stop the connector; twgd continues from the offsets of its consumer group
@@ -25,7 +23,7 @@
 #   msk: bootstrap.servers: set source.kafka.brokers and its login, or convert again with --worker or --brokers
 #   msk: name: stop the connector; twgd continues from the offsets of its consumer group
 #   msk: topics.dir: files go to a new folder, msk, with other names and with metadata columns; point readers at it
-#   msk: format.class: files end in .ndjson; dates and times are ISO 8601 text, and decimals are numbers
+#   msk: format.class: files end in .ndjson; dates and times of a schema are ISO 8601 text, and decimals are numbers
 #   msk: rotate.interval.ms: twgd also closes a file after roll.age, by default one minute; raise it for larger files
 #   secure: bootstrap.servers: set source.kafka.brokers and its login, or convert again with --worker or --brokers
 #   secure: name: stop the connector; twgd continues from the offsets of its consumer group
@@ -58,13 +56,14 @@ streams:
       kafka:
         brokers: ['localhost:9092']
         topics: [orders]
-        group: connect-glue
-        start: committed
+        group: twgd-glue
+        start: earliest
     raw:
       to: file:///var/lib/twgd/raw
     decode:
       value:
         registry: glue
+        nanoseconds: truncate
       key:
         format: json
         others: infer
@@ -79,8 +78,7 @@ streams:
               region: eu-west-1
             storage: region=eu-west-1
           location: s3://lake/tables
-          table: sales.orders
-          create: false
+          table: sales.orders_twgd
           roll:
             age: 5m
           keep: latest
@@ -99,6 +97,7 @@ streams:
         format: json
         others: infer
         unwrap: connect
+        nanoseconds: truncate
       key:
         format: json
         others: infer
@@ -107,7 +106,10 @@ streams:
       - name: db
         postgres:
           dsn: postgres://a:1,b:2/db
-          table: '{topic}'
+          table: '{schema}.{table}'
+          rename_topic:
+            - match: "^[^.]+\\.([^.]+\\.[^.]+)$"
+              replace: "$1"
           create: false
           rows: typed
           keep: latest
@@ -134,6 +136,7 @@ streams:
       value:
         registry: mirror
         unwrap: debezium
+        nanoseconds: truncate
     sinks:
       - name: db
         postgres:
@@ -164,13 +167,22 @@ streams:
     decode:
       value:
         registry: msk
+        nanoseconds: truncate
+    tables:
+      - name: t1_rows
+        sql: |
+          select *
+          from "msk"
+          where not __kafka_tombstone
     sinks:
       - name: lake
+        from: t1_rows
         files:
           to: "s3://${BUCKET}/topics"
           format: ndjson
           roll:
             rows: 3
+          metadata: key
   - name: secure
     source:
       kafka:
@@ -189,6 +201,7 @@ streams:
     decode:
       value:
         registry: secure
+        nanoseconds: truncate
     sinks:
       - name: db
         postgres:

@@ -1,17 +1,18 @@
 # Converted from Kafka Connect.
 #
 # No equivalent in twgd:
-#   connection.url: the parameter reWriteBatchedInserts
-#   fields.whitelist: every field is written, including those that this setting leaves out
+#   quote.sql.identifiers: existing columns keep their capital letters, but twgd gives new columns lower-case names
 #
 # Before the first start:
 #   bootstrap.servers: set source.kafka.brokers and its login, or convert again with --worker or --brokers
 #   name: stop the connector; twgd continues from the offsets of its consumer group
-#   transforms.unwrap.type: without keep: latest, rows also get the columns _op and _unchanged, and a delete is a row with __kafka_tombstone set
+#   transforms.unwrap.type: deletes remove their rows, as in Debezium 3.3; if your release drops them by default, set deletes: ignore
 #   value.converter.basic.auth.user.info: set the environment variable CUSTOMERS_SINK_REGISTRY_USER to the registry's user
 #   value.converter.basic.auth.user.info: set the environment variable CUSTOMERS_SINK_REGISTRY_PASSWORD to the registry's password
 #   connection.password: put the password into the environment variable PGPASSWORD, or into ~/.pgpass
 #   insert.mode: an existing table needs twgd's metadata columns; with create: true its owner adds them, and otherwise the status shows the ALTER TABLE
+#   fields.whitelist: if a topic's schema lacks one of these fields, remove that field from the query
+#   connector.class: a truncate event removes no rows, as in the connector, but twgd quarantines it and the audit reports it; see decode.value.truncates
 #   errors.deadletterqueue.topic.name: rejects are written with the consumer's login, and have other headers than Connect's
 #   raw.to: twgd first stores every record here; a cluster needs a bucket (use --raw)
 #
@@ -38,6 +39,8 @@ streams:
       value:
         registry: customers-sink
         unwrap: debezium
+        nanoseconds: truncate
+        truncates: reject
       key:
         registry: customers-sink
     tables:
@@ -45,9 +48,13 @@ streams:
         sql: |
           select * replace (zero_like("card") as "card")
           from "customers-sink"
+      - name: t2_fields
+        sql: |
+          select "id", "name"
+          from t1_mask
     sinks:
       - name: db
-        from: t1_mask
+        from: t2_fields
         postgres:
           dsn: postgres://db:5432/shop?search_path=sales&sslmode=verify-full&user=connect
           table: customers_copy

@@ -1,10 +1,15 @@
 # Converted from Kafka Connect.
 #
+# No equivalent in twgd:
+#   iceberg.tables.evolve-schema-enabled: a struct gains no members: an object with a new member is also stored in _extra, a new object gets a column of JSON text, and a new number a double unless it is an id
+#
 # Before the first start:
+#   name: the connector's group can be ahead of its table: pause the producers, let the connector commit once more, and only then stop it; `twgd validate --connect` checks the result
 #   name: stop the connector; twgd continues from the offsets of its consumer group
 #   iceberg.tables: a table without a route-regex gets no records, and is left out
 #   iceberg.tables.route-field: each table gets the columns of all records, and a field has one type for all of them; to separate them, list the columns in each query
 #   iceberg.tables: twgd adds metadata columns to the table; `twgd validate --connect` checks an existing one
+#   iceberg.tables: like the connector, twgd expires no snapshots; if no other job does, remove snapshots.keep
 #   raw.to: twgd first stores every record here; a cluster needs a bucket (use --raw)
 version: 2
 streams:
@@ -23,19 +28,24 @@ streams:
         others: infer
         infer_times: text
     tables:
-      - name: t1_drop
+      - name: t1_rows
+        sql: |
+          select *
+          from "events"
+          where not __kafka_tombstone
+      - name: t2_drop
         sql: |
           select * except ("ip")
-          from "events"
+          from t1_rows
       - name: r1_views
         sql: |
           select *
-          from t1_drop
+          from t2_drop
           where "kind"::text ~ '^(?:view|click)$'
       - name: r2_orders
         sql: |
           select *
-          from t1_drop
+          from t2_drop
           where "kind"::text ~ '^(?:order.*)$'
     sinks:
       - name: r1_views
@@ -45,9 +55,11 @@ streams:
           partition_by: [kind]
           catalog:
             uri: http://localhost:8181
-          create: true
           roll:
             age: 5m
+          create: true
+          snapshots:
+            keep: 0
           metadata: key
       - name: r2_orders
         from: r2_orders
@@ -56,7 +68,9 @@ streams:
           partition_by: ['bucket(4, id)']
           catalog:
             uri: http://localhost:8181
-          create: true
           roll:
             age: 5m
+          create: true
+          snapshots:
+            keep: 0
           metadata: key

@@ -3,7 +3,6 @@
 # No equivalent in twgd:
 #   path.format: folders are named dt=YYYY-MM-DD and hour=HH
 #   timezone: folders are in UTC
-#   s3.sse.kms.key.id
 #
 # Before the first start:
 #   name: stop the connector; twgd continues from the offsets of its consumer group
@@ -38,8 +37,16 @@ streams:
       value:
         format: json
         others: infer
+        infer_times: text
+    tables:
+      - name: t1_rows
+        sql: |
+          select *
+          from "clicks"
+          where not __kafka_tombstone
     sinks:
       - name: lake
+        from: t1_rows
         parquet:
           to: s3://lake/events/web?region=eu-central-1&endpoint=http://minio:9000&use_path_style=true
           rows: typed
@@ -48,3 +55,4 @@ streams:
           roll:
             rows: 100000
             age: 10m
+          metadata: key
