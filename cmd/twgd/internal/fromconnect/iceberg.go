@@ -74,9 +74,10 @@ func (c *connector) dynamicTables(iceberg *tree, n naming) {
 
 const autoCreate, evolveSchema = "iceberg.tables.auto-create-enabled", "iceberg.tables.evolve-schema-enabled"
 
-// keepsColumns reports whether the connector leaves the columns to the user, and its records have no schema.
+// keepsColumns reports whether the sink can fill the columns that the table has, and leave all other fields in _extra.
+// The connector must not add columns, the records must have no schema, and no query may need their fields.
 func (c *connector) keepsColumns() bool {
-	return !c.upserts() && !c.flag(autoCreate) && !c.flag(evolveSchema) && c.class("value.converter") == "JsonConverter" && c.choice("value.converter.schemas.enable", "true", "false") == "false"
+	return !c.upserts() && !c.flag(evolveSchema) && c.schemaless() && !c.chain.changesFields()
 }
 
 func (c *connector) upserts() bool {
@@ -128,8 +129,15 @@ func (c *connector) continueTables(iceberg *tree) {
 	case c.keepsColumns(): // the sink then adds only its own columns
 		c.stream.set("decode.value.others", "extra")
 		c.note(Action, "iceberg.tables", "fields without a column are stored in the column _extra; create the table first, or twgd creates one without columns for fields")
-	case creates != evolves:
-		c.note(Unsupported, c.first(evolveSchema, autoCreate), "create: true both creates the table and adds columns")
+	case evolves && !creates:
+		c.note(Unsupported, evolveSchema, "create: true both creates the table and adds columns")
+	case creates && !evolves:
+		c.stream.set("decode.evolve", "extra")
+		c.note(Action, evolveSchema, "the fields of the first records that twgd reads get columns, and later fields are stored in the column _extra; "+
+			"leave out of the query any field that the table must not get")
+	case !creates:
+		c.note(Action, evolveSchema, "the connector drops a field without a column, but twgd blocks: leave such fields out of the query. "+
+			"Then add the metadata columns that `twgd validate --connect` lists, or set create: true")
 	}
 	if evolves && c.schemaless() {
 		c.note(Unsupported, evolveSchema, "a struct gains no members: an object with a new member is also stored in _extra, a new object gets a column of JSON text, and a new number a double unless it is an id")

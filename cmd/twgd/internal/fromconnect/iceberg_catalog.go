@@ -26,7 +26,8 @@ func (c *connector) convertCatalog(iceberg *tree) {
 		t.setGiven("warehouse", c.plain(catalog+"glue.id", "123456789012"))
 		t.set("sigv4.service", "glue")
 		t.set("sigv4.region", region)
-		iceberg.setGiven("location", c.plain(catalog+"warehouse", "s3://bucket/warehouse"))
+		location := c.plain(catalog+"warehouse", "s3://bucket/warehouse")
+		iceberg.setGiven("location", strings.Replace(location, "s3a://", "s3://", 1)) // the REST endpoint refuses Hadoop's scheme
 		c.note(Action, kind, "twgd uses Glue's Iceberg REST endpoint; `twgd validate --connect` checks access to it")
 	case "nessie":
 		c.convertNessie(t, kind)

@@ -36,7 +36,7 @@ func TestIcebergTablesBecomeSinks(t *testing.T) {
 	for settings, want := range map[string]string{
 		routed:              `where (("a")."b")."c"::text ~ '^(?:it''s)$'`,
 		routed + schemaless: `where ("_extra" -> 'a' -> 'b' ->> 'c') ~`,
-		routed + schemaless + "iceberg.tables.auto-create-enabled=true":                        `where ("a" -> 'b' ->> 'c') ~`,
+		routed + schemaless + "iceberg.tables.evolve-schema-enabled=true":                      `where ("a" -> 'b' ->> 'c') ~`,
 		twoTables + "iceberg.tables.upsert-mode-enabled=true\niceberg.table.n.y.id-columns=id": "- name: r2_y iceberg: table: n.y_twgd keep: latest key: [id] key_from: value deletes: ignore catalog:",
 	} {
 		if got := convert(t, File{"f", []byte(settings)}, Options{}); !strings.Contains(strings.Join(strings.Fields(got), " "), want) {

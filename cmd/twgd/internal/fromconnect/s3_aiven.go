@@ -54,6 +54,9 @@ func (c *connector) aivenLocation() string {
 	folder, _ := path.Split(fixed)
 	c.noteNewFolder(aivenTemplate)
 	endpoint := c.aivenSetting("aws.s3.endpoint", "aws_s3_endpoint")
+	if p := c.settings[endpoint]; c.has(endpoint) && !strings.Contains(p.value, "://") && !provided.MatchString(p.value) { // the AWS SDK then uses HTTPS
+		c.settings[endpoint] = property{"https://" + p.value, p.label}
+	}
 	region := cmp.Or(c.plain(c.aivenSetting("aws.s3.region", "aws_s3_region"), "us-east-1"), "us-east-1")
 	return c.location(c.aivenSetting("aws.s3.bucket.name", "aws_s3_bucket"), folder, c.storage(region, endpoint, c.has(endpoint)))
 }

@@ -59,7 +59,8 @@ var utc = []string{"UTC", "Etc/UTC", "GMT", "Z"}
 var connectSettings = []group{
 	{class: Harmless, names: `tasks.max tasks.max.enforce task.class config.action.reload *.plugin.version confluent.license* confluent.topic*
 		errors.retry.* errors.log.* errors.deadletterqueue.topic.replication.factor errors.deadletterqueue.context.headers.enable
-		key.converter* header.converter* value.converter.*auto?register* value.converter.*cache.* value.converter.apicurio.registry.find-latest
+		key.converter* header.converter* value.converter.schemas.enable
+		value.converter.*auto?register* value.converter.*cache.* value.converter.apicurio.registry.find-latest
 		consumer.override.max.poll.* consumer.override.heartbeat.interval.ms consumer.override.client.id consumer.override.partition.assignment.strategy
 		consumer.override.retry.backoff.* consumer.override.reconnect.backoff.* consumer.override.request.timeout.ms
 		consumer.override.metadata.max.age.ms consumer.override.*fetch*.bytes`},

@@ -138,7 +138,7 @@ func (t step) translate(with func(step)) {
 	}
 	for _, key := range slices.Sorted(maps.Keys(t.settings)) {
 		if strings.HasPrefix(key, t.prefix) && !t.used[key] && t.has(key) {
-			t.fail(key, "this option of "+t.class(t.prefix+"type")+" cannot be converted")
+			t.fail(key, "this option of "+t.class(t.prefix+"type")+" cannot be converted; if Connect ignores it, remove it")
 		}
 	}
 }
