@@ -52,7 +52,7 @@ func installConnectWorker(ctx context.Context) (jars connectJars, err error) {
 	if err != nil {
 		return jars, err
 	}
-	jars.jdbc, err = installJars(ctx, "Kafka Connect", "connect-jdbc-"+debeziumJDBCVersion, connectJDBCPom)
+	jars.jdbc, err = installJars(ctx, "Kafka Connect", "connect-debezium-jdbc-"+debeziumJDBCVersion, connectJDBCPom)
 	return jars, err
 }
 
@@ -97,7 +97,7 @@ func Connect(ctx context.Context, brokers []string) (_ *ConnectWorker, err error
 	}
 	w.URL = "http://" + loopback(w.ports.numbers[0])
 
-	// Each plugin gets its own class loader, because the connectors need different versions of Jackson.
+	// Each plugin gets its own class loader, because the Iceberg sink needs a newer Jackson than the worker has.
 	plugins := filepath.Join(w.dir, "plugins")
 	err = errors.Join(os.Mkdir(plugins, 0o700),
 		os.Symlink(jars.iceberg, filepath.Join(plugins, "iceberg")),
