@@ -229,7 +229,9 @@ func TestConnectTypes(t *testing.T) {
 }
 
 func TestConnectValuesOutOfRange(t *testing.T) {
-	topicWith().expect(t, record(debezium("long", "time.MicroTime")), long(25*3600e6), inExtra("90000000000"))
+	topicWith().expect(t, record(debezium("long", "time.MicroTime")), long(25*3600e6), inExtra(`"25:00:00"`))
+	topicWith().expect(t, record(debezium("int", "time.Time")), long(-5400_500), inExtra(`"-01:30:00.5"`))
+	topicWith().expect(t, record(debezium("long", "time.MicroTime")), long(839*3600e6), inExtra("3020400000000"))
 	topicWith().expect(t, record(debezium("long", "time.Timestamp")), long(9223372036825200000), inExtra(`"infinity"`))
 	topicWith().expect(t, record(debezium("long", "time.Timestamp")), long(253402300800000), inExtra(`"10000-01-01T00:00:00"`))
 	topicWith().expect(t, record(debezium("int", "time.Date")), long(-735160), inExtra(`"-0043-03-15"`))

@@ -3,6 +3,7 @@ package avro
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"time"
 	"unicode/utf8"
@@ -110,8 +111,8 @@ func (d *decoder) spellTime(m *semantic, i int) int {
 	case i < 0:
 		return -1
 	case ok:
-	case m.typ.Kind == column.Time && v == int64(day/m.unit):
-		d.out = append(d.out, `"24:00:00"`...)
+	case m.typ.Kind == column.Time && v > -int64(maxSpan/m.unit) && v < int64(maxSpan/m.unit):
+		d.out = appendSpan(d.out, time.Duration(v)*m.unit)
 		return i
 	case m.typ.Kind == column.Time, m.typ.Kind == column.Date && v != int64(int32(v)):
 		return -1
@@ -127,6 +128,19 @@ func (d *decoder) spellTime(m *semantic, i int) int {
 	}
 	d.out = at.UTC().AppendFormat(d.out, layouts[m.typ.Kind])
 	return i
+}
+
+// maxSpan bounds the times that exceed a day: PostgreSQL has 24:00:00, and MySQL up to 838:59:59 with either sign.
+const maxSpan = 839 * time.Hour
+
+// appendSpan appends such a time as a JSON string.
+func appendSpan(dst []byte, span time.Duration) []byte {
+	dst = append(dst, '"')
+	if span < 0 {
+		dst = append(dst, '-')
+	}
+	dst = fmt.Appendf(dst, "%02d", int(span.Abs()/time.Hour))
+	return time.Time{}.Add(span.Abs()).AppendFormat(dst, `:04:05.999999999"`)
 }
 
 // infinities has the numbers by which Debezium encodes PostgreSQL's infinite timestamps and dates.

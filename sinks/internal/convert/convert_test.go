@@ -291,3 +291,20 @@ func TestJSONElementsKeepTheirQuotesInADeltaListThatTwgdHasAdded(t *testing.T) {
 		}
 	}
 }
+
+func TestMicrosecondColumnsTakeTimesOutsideADay(t *testing.T) {
+	inMicros := []string{"x=1500000", "x=108000000000", "x=-1800500000", `_extra={"x":7}`}
+	for existing, want := range map[string][]string{
+		"x long":     inMicros,
+		"other long": inMicros,
+		"x time":     {`x="00:00:01.5"`, `_extra={"x":"30:00:00"}`, `_extra={"x":"-00:30:00.5"}`, `_extra={"x":7}`},
+	} {
+		b := decode(t, []column.Field{field("x", column.Time), extra}, `{"x":"00:00:01.5"}`, `{"x":"30:00:00"}`, `{"x":"-00:30:00.5"}`, `{"x":7}`)
+		r := New(b.Values.Shape(), tableOf(t, existing), true).Convert(b)
+		for row := range want {
+			if got := show(r.Values, row); got != want[row] {
+				t.Errorf("with the column %s, row %d is %s, want %s", existing, row, got, want[row])
+			}
+		}
+	}
+}

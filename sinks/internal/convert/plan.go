@@ -127,6 +127,15 @@ func (c *Converter) newPlan(wanted []string, addsExtra bool) *plan {
 	columns := c.table.Schema().Fields()
 	for i, at := range c.table.Match(columns, names(c.shape.Fields)) {
 		f := c.shape.Fields[i]
+		if f.Type.Kind == column.Time && (at < 0 || mapping.ValueType(columns[at].Type).Kind == column.Int64) {
+			p.addTime(f, slot{target: unchanged(f.Type), field: i}, wanted)
+			if at >= 0 {
+				p.slots[i].column = columns[at].Name
+				p.slots[i].required = columns[at].Required
+				p.taken[columns[at].ID] = true
+			}
+			continue
+		}
 		if at < 0 || metacol.Own(f.Name) {
 			p.add(f, slot{target: unchanged(f.Type), field: i})
 			continue
@@ -176,6 +185,17 @@ func (p *plan) add(f column.Field, s slot) {
 	f.Type, s.key = s.typ, -1
 	p.byName[f.Name] = len(p.slots)
 	p.shape.Fields, p.slots = append(p.shape.Fields, f), append(p.slots, s)
+}
+
+// addTime adds a field of times whose column has, or will have, microseconds. It also holds the times that are outside a day.
+func (p *plan) addTime(f column.Field, s slot, wanted []string) {
+	s.roomy = true
+	s.loose = slices.Contains(wanted, f.Name)
+	if s.loose {
+		s.target = target{typ: column.Type{Kind: column.Int64}, converts: true, micros: true}
+		p.wanted = append(p.wanted, f.Name)
+	}
+	p.add(f, s)
 }
 
 func (p *plan) addLoose(name string, col iceberg.NestedField) {

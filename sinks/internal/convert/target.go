@@ -14,6 +14,7 @@ type target struct {
 	typ      column.Type
 	required bool
 	converts bool     // values must be converted or checked
+	micros   bool     // the Int64 is a time in microseconds
 	children []target // one for each field of typ
 }
 

@@ -2,9 +2,12 @@ package convert
 
 import (
 	"bytes"
+	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/stream-arrow/twgd/internal/datum"
@@ -111,7 +114,7 @@ func (a *appender) scalar(to *column.Column, v column.Value) bool {
 	switch {
 	case isNested(stored):
 		return false
-	case from.Kind == column.Timestamp && stored.Kind == column.LocalTimestamp:
+	case from.Kind == column.Timestamp && stored.Kind == column.LocalTimestamp, from.Kind == column.Time && stored.Kind == column.Int64:
 		to.AppendInt64(v.Int())
 		return true
 	case from.Kind == column.Bytes, from.Kind == column.UUID && stored.Kind == column.Bytes:
@@ -174,6 +177,8 @@ func (a *appender) fromJSON(t *target, to *column.Column, value []byte) {
 	switch row := to.Rows(); {
 	case isNull(value):
 		to.AppendNull()
+	case t.micros:
+		a.finish(to, row, appendSpan(to, value))
 	case t.typ.Kind == column.Struct:
 		a.finish(to, row, value[0] == '{' && a.members(t, to, value))
 	case t.typ.Kind == column.List:
@@ -183,6 +188,20 @@ func (a *appender) fromJSON(t *target, to *column.Column, value []byte) {
 	default:
 		a.finish(to, row, a.jsonScalar(to, value))
 	}
+}
+
+// span matches the JSON of a time that may be outside a day, as MySQL's 30:00:00 and -01:30:00 are.
+var span = regexp.MustCompile(`^"(-?\d{2,3}):([0-5]\d):([0-5]\d(?:\.\d{1,6})?)"$`)
+
+// appendSpan appends the microseconds of such a time. It returns false for any other value.
+func appendSpan(to *column.Column, value []byte) bool {
+	parts := span.FindSubmatch(value)
+	if parts == nil {
+		return false
+	}
+	d, err := time.ParseDuration(fmt.Sprintf("%sh%sm%ss", parts[1], parts[2], parts[3]))
+	to.AppendInt64(d.Microseconds())
+	return err == nil
 }
 
 func isNull(value []byte) bool { return len(value) == 0 || value[0] == 'n' }

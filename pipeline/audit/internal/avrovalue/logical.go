@@ -3,6 +3,7 @@ package avrovalue
 import (
 	"cmp"
 	"encoding/binary"
+	"fmt"
 	"strconv"
 	"strings"
 	"time"
@@ -94,9 +95,7 @@ func (n *node) interpret(encoded datum.Value) datum.Value {
 
 func (t ticks) of(number datum.Value) (datum.Value, bool) {
 	count, _ := strconv.ParseInt(number.Text, 10, 64)
-	if t.kind == datum.Time && count == int64(24*time.Hour/t.unit) {
-		return datum.OfText("24:00:00"), true
-	} else if text := infinities[t.kind][count]; text != "" && t.unit != time.Nanosecond {
+	if text := infinities[t.kind][count]; text != "" && t.unit != time.Nanosecond {
 		return datum.OfText(text), true
 	}
 	switch t.kind {
@@ -105,13 +104,27 @@ func (t ticks) of(number datum.Value) (datum.Value, bool) {
 	case datum.Date:
 		return datum.Value{Kind: t.kind, Int: count}, true
 	case datum.Time:
-		d, valid := time.Duration(count)*t.unit, count >= 0 && count < int64(24*time.Hour/t.unit)
-		if d%time.Microsecond != 0 {
-			return datum.OfText(time.Time{}.Add(d).Format("15:04:05.999999999")), valid
+		if limit := int64(maxHours * time.Hour / t.unit); count <= -limit || count >= limit {
+			return datum.Value{}, false
 		}
-		return datum.Value{Kind: t.kind, Int: d.Microseconds()}, valid
+		return timeOf(time.Duration(count) * t.unit), true
 	}
 	return datum.OfEpoch(t.kind, count, t.unit), true
+}
+
+// maxHours bounds MySQL's TIME, which may be negative.
+const maxHours = 839
+
+// timeOf returns a time of day, or text if it is outside a day or finer than a microsecond.
+func timeOf(d time.Duration) datum.Value {
+	if d >= 0 && d < 24*time.Hour && d%time.Microsecond == 0 {
+		return datum.Value{Kind: datum.Time, Int: d.Microseconds()}
+	}
+	sign := ""
+	if d < 0 {
+		sign = "-"
+	}
+	return datum.OfText(fmt.Sprintf("%s%02d:%s", sign, int(d.Abs()/time.Hour), time.Time{}.Add(d.Abs()).Format("04:05.999999999")))
 }
 
 func (n *node) fromBytes(b []byte) (v datum.Value, ok bool) {

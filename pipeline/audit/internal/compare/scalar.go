@@ -3,6 +3,7 @@ package compare
 import (
 	"encoding/hex"
 	"math"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -71,8 +72,15 @@ func sameNumber(v datum.Value, digits string) bool {
 		f == math.Trunc(f) && datum.SameNumber(strconv.FormatFloat(f, 'f', 0, 64), digits)
 }
 
-// sameMicros compares a time of day with its form in portable Parquet files.
+// span matches a time that may be outside a day, such as -01:30:00.
+var span = regexp.MustCompile(`^(-?\d{2,3}):([0-5]\d):([0-5]\d(?:\.\d{1,6})?)$`)
+
+// sameMicros compares a time with its form in portable Parquet files.
 func sameMicros(want datum.Value, digits string) bool {
+	if want.Kind == datum.Text && span.MatchString(want.Text) {
+		d, err := time.ParseDuration(span.ReplaceAllString(want.Text, "${1}h${2}m${3}s"))
+		return err == nil && digits == strconv.FormatInt(d.Microseconds(), 10)
+	}
 	t, ok := respell(want, datum.Time)
 	return ok && digits == strconv.FormatInt(t.Int, 10)
 }
