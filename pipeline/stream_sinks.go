@@ -83,6 +83,7 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 	if c.Options.Typed() {
 		values = apply.Following(s.cfg.valuesFor(o.bucket, c), sink, o.replicas.catalog)
 		values.Log, values.Tables = s.log, func() []sinks.Typer { return s.cfg.typers(o.sinks) }
+		values.DerivedTables = func() []sinks.Typer { return s.cfg.derivedTypers(o.sinks) }
 	}
 	o.tables.Tap(c.Name).WatchRenames(o.replicas.catalog)
 	gate := migration.NewGate(values.Definitions())
@@ -148,16 +149,6 @@ func (c *Config) ranges(bucket objstore.Bucket, r *raw.Store, sink sinks.Sink, n
 		return nil
 	}
 	return fileranges.New(fileranges.Options{Raw: r, Bucket: bucket, Stream: c.Name, Sink: name, Cell: int64(c.Recovery.Window)})
-}
-
-// typers returns those of the stream's open sinks whose tables have a column for each of its fields.
-func (s *Config) typers(open []sinks.Sink) (out []sinks.Typer) {
-	for i, sink := range open {
-		if t := ability.Of(sink).Typer; t != nil && s.Sinks[i].Options.Typed() && s.TableOf(&s.Sinks[i]) == "" {
-			out = append(out, t)
-		}
-	}
-	return out
 }
 
 // skipsIDs returns lane.Options.SkipsIDs. If one sink needs ids, the others share its rows. Unwrapping and the

@@ -11,6 +11,8 @@ type Typer interface {
 	// ColumnTypes returns, for each of a topic's top-level fields, the scalar type, or JSON, that suits the column
 	// which the table has for it. The Kind is 0 if there is no such column or type, and the result may be
 	// nil if there is no table. It changes nothing, and may be called at any time, also before Open.
+	//
+	// If the sink stores times of day as microseconds, an Int64 has the Fallback Time.
 	ColumnTypes(ctx context.Context, topic string, fields []string) ([]column.Type, error)
 }
 

@@ -53,6 +53,8 @@ type ValueConfig struct {
 
 	NanoTimestamps string `yaml:"nano_timestamps" default:"bigint" enum:"bigint|timestamp" doc:"Type of a new column for timestamps in nanoseconds from Avro, Arrow and Parquet, including INT96. bigint: nanoseconds since 1970. timestamp: microseconds, with finer values handled as nanoseconds says."`
 
+	DebeziumTypes string `yaml:"debezium_types" default:"logical" enum:"logical|encoded" doc:"Type of a new column for one of Debezium's own types, such as MicroTimestamp or ZonedTimestamp. logical: the matching date, time, timestamp, UUID, JSON or number. encoded: the number, text or struct that the record has, as sink connectors other than Debezium's store it."`
+
 	Columns       map[string]string        `yaml:"columns" pattern:"^(boolean|bigint|double|text|bytes|uuid|date|time|timestamp|timestamp_ntz|json|decimal\\([0-9]{1,2}, ?[0-9]{1,2}\\)|(list|struct)[\\s\\S]*)$" form:"boolean, bigint, double, decimal(12,2), text, bytes, uuid, date, time, timestamp, timestamp_ntz, json, list<text> or struct<name: text>" example:"#{id: bigint, price: \"decimal(12,2)\", at: timestamp}" doc:"Column types by field name. If address is declared as struct, address.zip is a field of it. A record is rejected if a value cannot be converted exactly, unless lenient is set."`
 	ColumnOptions map[string]ColumnOptions `yaml:"column_options" example:"#{at: {epoch: ms, zone: UTC, date_order: dmy}, price: {round: nearest, empty_as_null: true, codes_as_numbers: true}}" doc:"Conversion options of declared columns, by column name."`
 	Others        string                   `yaml:"others" default:"extra" enum:"extra|infer|json|ignore" doc:"Handling of JSON and XML fields that neither columns nor a JSON Schema describes. extra: store them in _extra. infer: create a column from the first value. json: create a column of the type json, which keeps each value as it was written. ignore: write only the fields in columns. The default is infer for a source that describes its values, such as files."`
@@ -61,7 +63,7 @@ type ValueConfig struct {
 
 	Lenient bool `yaml:"lenient" default:"false" example:"#true" doc:"Treat the declared types of JSON and CSV fields as guesses. A value that does not fit goes to _extra instead of rejecting its record, floating-point noise is rounded, an empty string is null outside text columns, and structs gain members. New fields get the types that twgd init would declare, unless infer_numbers is always_double, and columns have the declared order."`
 
-	InferFromTables bool `yaml:"infer_from_tables" default:"false" doc:"Give an inferred column the type that it already has in the table of a Postgres, Iceberg or Zerobus sink. It does not apply to keys."`
+	InferFromTables bool `yaml:"infer_from_tables" default:"false" doc:"Give an inferred column the type that it already has in the table of a Postgres, Iceberg or Zerobus sink. A time in a schema also follows the table: it stays a number if its column is an integer. It does not apply to keys."`
 
 	XML XMLConfig `yaml:"xml" doc:"Settings for format: xml."`
 
@@ -105,6 +107,9 @@ func (c *Config) Complete(d *config.File, path string, registries []RegistryConf
 	c.completeKey(d, path, registries)
 	if c.Key.Given() && c.Value.Unwrap != "" && !d.Given(path+".key.nanoseconds") { // a key repeats columns of the value
 		c.Key.Nanoseconds = c.Value.Nanoseconds
+	}
+	if c.Key.Given() && !d.Given(path+".key.debezium_types") {
+		c.Key.DebeziumTypes = c.Value.DebeziumTypes
 	}
 }
 
@@ -270,6 +275,7 @@ func (c *Config) Values(raw objstore.Bucket, stream string) *Values {
 	out.InferFromTables, out.Lenient = v.InferFromTables, v.Lenient
 	out.Frame, out.TruncateNanos = v.frame(), v.Nanoseconds == "truncate"
 	out.NanoTimestamps = v.NanoTimestamps == "timestamp"
+	out.EncodedDebezium = v.DebeziumTypes == "encoded"
 	out.Others = othersByName[v.Others]
 	out.inferJSON = v.Others == "json"
 	out.XML, out.Unwrap, out.Key = v.xmlMapping(), v.unwrapping(), c.keyValues(raw, stream)

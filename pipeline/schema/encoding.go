@@ -22,7 +22,8 @@ type encoding struct {
 // encodings has an entry for each supported value of Schema.Encoding.
 var encodings = map[string]encoding{
 	Avro: {name: "avro", schemaFile: true, typeName: avro.RecordName, warnings: avro.Warnings, format: func(v *Values) codec.Format {
-		return avro.Format{NanoTimestamps: v.NanoTimestamps, TruncateNanos: v.TruncateNanos}.Declare(v.scalarColumns(), v.Conversions)
+		format := avro.Format{NanoTimestamps: v.NanoTimestamps, TruncateNanos: v.TruncateNanos, EncodedDebezium: v.EncodedDebezium}
+		return format.Declare(v.scalarColumns(), v.Conversions)
 	}},
 	XML:  {name: "xml", format: xmlFormat},
 	JSON: {name: "json", format: func(v *Values) codec.Format { return v.jsonFormat(Schema{}, nil) }},

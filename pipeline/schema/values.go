@@ -43,13 +43,17 @@ type Values struct {
 
 	Lenient bool // as in json.Format; structs also gain members
 
-	// InferFromTables gives inferred columns the types that they have in Tables, which may be nil.
+	// InferFromTables gives inferred columns the types that they have in Tables. The times of a schema also follow
+	// DerivedTables, which know only the columns that their queries copy. Both may be nil.
 	InferFromTables bool
 	Tables          func() []sinks.Typer
+	DerivedTables   func() []sinks.Typer
 
 	Frame          Frame // how values name their schema in the registry
 	TruncateNanos  bool  // timestamps lose their digits beyond microseconds
 	NanoTimestamps bool  // see avro.Format
+
+	EncodedDebezium bool // see avro.Format
 
 	XML    xml.Mapping
 	Unwrap Unwrapping
@@ -308,7 +312,9 @@ func (d *BatchDecoder) add(ctx context.Context, kept columns, t *topic, ref Ref,
 	schemaless := d.Unwrap.schemaless(s)
 	writer = replaceFields(d.deferWholeNumbers(t, s, writer), d.lacks.fields)
 	if schemaless && !rules.Closed {
-		writer = d.preferTables(ctx, t, writer)
+		writer = d.preferTables(ctx, t, writer, inferredType, d.Tables)
+	} else if !rules.Closed {
+		writer = d.preferTables(ctx, t, writer, timeEncoding, d.Tables, d.DerivedTables)
 	}
 	if needed, err := d.needsRecordType(ctx, t, s); err != nil {
 		return d.ofColumns(err)

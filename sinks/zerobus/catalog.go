@@ -152,6 +152,9 @@ func (s sink) ColumnTypes(ctx context.Context, _ string, fields []string) ([]col
 	}
 	for i, name := range fields {
 		types[i] = scalars[strings.ToLower(arrowput.DeltaName(name))]
+		if types[i].Kind == column.Int64 {
+			types[i].Fallback = &column.Type{Kind: column.Time}
+		}
 	}
 	return types, nil
 }

@@ -38,6 +38,10 @@ type Format struct {
 	// numbers. A value with digits beyond microseconds is then a misfit, unless TruncateNanos drops them.
 	NanoTimestamps, TruncateNanos bool
 
+	// EncodedDebezium gives new columns of Debezium's logical types the Avro types that carry them, such
+	// as a long for a MicroTimestamp. A column that has the logical type keeps receiving it.
+	EncodedDebezium bool
+
 	declared    []column.Field // see Declare
 	conversions map[string]column.Conversion
 }
@@ -50,7 +54,7 @@ func (f Format) Fields(s codec.Schema) ([]column.Field, error) {
 	if err != nil {
 		return nil, err
 	}
-	var t typer
+	t := f.typer()
 	return f.declareFields(t.fields(reader)), nil
 }
 

@@ -1,6 +1,7 @@
 package avro
 
 import (
+	"strings"
 	"time"
 
 	"github.com/twmb/avro"
@@ -14,6 +15,7 @@ import (
 type semantic struct {
 	typ      column.Type
 	unit     time.Duration  // of a time that is carried as a number
+	debezium bool           // the type is one of Debezium's own
 	truncate bool           // digits beyond microseconds are dropped
 	scale    int            // of a decimal that is carried as bytes
 	scratch  *column.Column // of typ, for rendering JSON
@@ -60,12 +62,12 @@ func semanticOf(n *avro.SchemaNode, s *schema) *semantic {
 	switch known := connectTypes[name]; {
 	case s.logical != "":
 	case known.carrier == s.kind:
-		return &semantic{typ: column.Type{Kind: known.kind}, unit: known.unit}
+		return &semantic{typ: column.Type{Kind: known.kind}, unit: known.unit, debezium: strings.HasPrefix(name, "io.debezium.")}
 	case s.isBinary() && (name == connectNumber || n.Props[irregularDecimal] != nil):
 		return lenientDecimal(n, name == connectNumber)
 	case (name == variableScale || s.name == variableScale) && len(s.fields) == 2 &&
 		s.fields[0].schema.kind == "int" && s.fields[1].schema.kind == "bytes":
-		return &semantic{typ: numericText}
+		return &semantic{typ: numericText, debezium: true}
 	}
 	return nil
 }

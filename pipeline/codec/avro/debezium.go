@@ -57,7 +57,7 @@ func (f changeFormat) Fields(s codec.Schema) ([]column.Field, error) {
 	if row == nil {
 		return nil, err
 	}
-	var t typer
+	t := f.format.typer()
 	return f.format.declareFields(t.fields(row)), nil
 }
 

@@ -14,7 +14,11 @@ const maxTypes = 10_000
 type typer struct {
 	open  []*schema // the records around what is looked at
 	types int
+
+	encodedDebezium bool // see Format.EncodedDebezium
 }
+
+func (f Format) typer() *typer { return &typer{encodedDebezium: f.EncodedDebezium} }
 
 // fields returns the columns of a record. A field that can only be null has none.
 func (t *typer) fields(record *schema) []column.Field {
@@ -77,7 +81,12 @@ func (t *typer) column(s *schema) column.Type {
 		return out
 	}
 	logical := s.semantic.typ
-	logical.Name, logical.Partial, logical.Fallback = out.Name, logical.Kind != column.JSON, &out
+	logical.Name, logical.Partial = out.Name, logical.Kind != column.JSON
+	if t.encodedDebezium && s.semantic.debezium {
+		out.Fallback = &logical
+		return out
+	}
+	logical.Fallback = &out
 	return logical
 }
 

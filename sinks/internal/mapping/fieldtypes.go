@@ -79,6 +79,8 @@ func (t *Table) FieldTypes(fields []string) []column.Type {
 			types[i] = column.Type{Kind: column.JSON}
 		case column.Bytes:
 			types[i] = column.Type{Kind: column.Text}
+		case column.Int64:
+			types[i].Fallback = &column.Type{Kind: column.Time}
 		}
 	}
 	return types

@@ -31,9 +31,11 @@ var perNode = regexp.MustCompile(`^(` + strings.Join([]string{
 // laterDefaults has the default of each option that release 0.5.0 lacked, as `twgd config show` prints it. Such an
 // option is left out while it has that value, so that the digests of earlier releases stay valid.
 var laterDefaults = map[string]string{
-	"audit.time_share":        "0",
-	"sinks.iceberg.overrides": "[]",
-	"sinks.delta.overrides":   "[]",
+	"audit.time_share":            "0",
+	"decode.key.debezium_types":   "logical",
+	"decode.value.debezium_types": "logical",
+	"sinks.iceberg.overrides":     "[]",
+	"sinks.delta.overrides":       "[]",
 }
 
 // location matches the options whose URL has connection settings in its query.
