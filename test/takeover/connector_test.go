@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -56,6 +57,7 @@ func icebergSettings(controlTopic string, others map[string]string) map[string]s
 func (c connector) await(what string, look func() (seen string, ok bool)) {
 	c.Helper()
 	harness.Await(c, what+" of connector "+c.name, patience, func() (string, bool) {
+		time.Sleep(200 * time.Millisecond) // leaves the processor to the worker
 		traces, err := worker.Failure(c.Context(), c.name)
 		if err != nil {
 			return err.Error(), false
@@ -90,17 +92,17 @@ func (c connector) awaitRows(table string, n int) {
 	})
 }
 
-// stop stops the connector gracefully, and waits until its tasks have left the consumer group.
+// stop stops the connector gracefully, and waits until its tasks and any coordinator have left their groups.
 func (c connector) stop() {
 	c.Helper()
 	harness.Must(c, worker.Stop(c.Context(), c.name))
 	client, err := kgo.NewClient(kgo.SeedBrokers(suite.Kafka.Brokers()...))
 	harness.Must(c, err)
 	defer client.Close()
-	group := "connect-" + c.name
-	harness.Await(c, "an empty group "+group, patience, func() (string, bool) {
-		groups, err := kadm.NewClient(client).DescribeGroups(c.Context(), group)
-		return fmt.Sprint(groups[group].State, err), groups[group].State == "Empty"
+	tasks, coordinator := "connect-"+c.name, "connect-"+c.name+"-coord"
+	harness.Await(c, "no members in the groups of connector "+c.name, patience, func() (string, bool) {
+		groups, err := kadm.NewClient(client).DescribeGroups(c.Context(), tasks, coordinator)
+		return fmt.Sprint(groups[tasks].State, groups[coordinator].State, err), groups[tasks].State == "Empty" && len(groups[coordinator].Members) == 0
 	})
 }
 

@@ -17,7 +17,7 @@ import (
 )
 
 // patience limits a wait for something that must happen.
-const patience = 3 * time.Minute
+const patience = 2 * time.Minute
 
 // All tests share these servers. Call [needConnect] before using worker or catalog.
 var (
