@@ -23,6 +23,9 @@ func (c *connector) convertValue() {
 	if !c.schemaless() { // otherwise a time that is finer than a microsecond would be null
 		value.set("nanoseconds", "truncate")
 	}
+	if !c.schemaless() && c.kind != debeziumJDBC { // only that connector knows Debezium's types
+		value.set("debezium_types", "encoded")
+	}
 	c.stream.set("decode.value", value)
 }
 
