@@ -23,4 +23,6 @@ type RejectNoter interface {
 // FilteredOut is the column.Refusal of a record that a query has filtered out, for a sink with Keying.Rereads and
 // rows with column.Unchanged. The record is not rejected, but deletes its key. Its row is null, yet the columns that
 // the query selects as they are have its values. The sink must not store these unless the key gets a row again.
+//
+// On a truncate event, it means that the event has no effect.
 const FilteredOut = "filtered out"

@@ -301,7 +301,7 @@ func (p *latestPartition) foldRecord(r *record.Record, id compare.Identity, err 
 		at.Offset, _ = tablecopy.KeepsFrom(p.Partition, r)
 		if id.Sweeps && t.Decode.Unwrap.Truncates {
 			t.keys.Sweep(at)
-		} else if !t.keying.IgnoreDeletes {
+		} else if !t.keying.IgnoreDeletes && !t.Decode.Unwrap.IgnoresTruncates {
 			t.keys.Truncate(at, t.Decode.Unwrap.Truncates)
 		}
 		return nil

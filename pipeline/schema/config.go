@@ -69,7 +69,7 @@ type ValueConfig struct {
 
 	Unwrap           string `yaml:"unwrap" default:"" enum:"|connect|debezium" doc:"Envelope to remove. connect: the schema and payload of Kafka Connect's JSON. debezium: also a change event, whose row becomes the columns. With either, others defaults to infer."`
 	UnavailableValue string `yaml:"unavailable_value" default:"" example:"#__debezium_unavailable_value" doc:"The connector's unavailable.value.placeholder, if it is not Debezium's default. Without unwrap: debezium, it also marks values as flattened change events, whose rows get the column _unchanged."`
-	Truncates        string `yaml:"truncates" default:"reject" enum:"reject|apply" example:"#apply" doc:"Handling of Debezium's truncate events by sinks with keep: latest. apply: remove the rows of all earlier records of the topic, unless the sink has deletes: ignore. reject: reject the event, and keep the rows. The default in version 2 is apply."`
+	Truncates        string `yaml:"truncates" default:"reject" enum:"reject|apply|ignore" example:"#apply" doc:"Handling of Debezium's truncate events by sinks with keep: latest. apply: remove the rows of all earlier records of the topic, unless the sink has deletes: ignore. reject: reject the event, and keep the rows. ignore: keep the rows, and skip the event. The default in version 2 is apply."`
 
 	SkipSchemas []string `yaml:"skip_schemas" pattern:"^([0-9]{1,10}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})$" form:"a schema id or GUID" example:"#[\"17\"]" doc:"Registry schemas whose records typed sinks reject instead of blocking."`
 

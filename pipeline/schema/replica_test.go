@@ -64,4 +64,5 @@ func TestReplicaRefusesTruncatesUnlessTheyAreApplied(t *testing.T) {
 	b := keyed("", `{"op":"t"}`)
 	same(t, cells(t, valuesOf(t, `{value: {format: json, unwrap: debezium}}`).ForReplica(nil).Decoder(false), b), `_op="t" _refusal=`+strconv.Quote(truncateRefusal))
 	same(t, cells(t, valuesOf(t, `{value: {format: json, unwrap: debezium, truncates: apply}}`).ForReplica(nil).Decoder(false), b), `_op="t"`)
+	same(t, cells(t, valuesOf(t, `{value: {format: json, unwrap: debezium, truncates: ignore}}`).ForReplica(nil).Decoder(false), b), `_op="t" _refusal="filtered out"`)
 }

@@ -183,7 +183,11 @@ func (d *BatchDecoder) noteChange(row int, p codec.Program, refusal string) {
 		d.before.AppendNull() // a sink rejects a delete without a key
 	}
 	c := changes.Change()
-	if c.Operation == 't' && !d.Unwrap.Truncates {
+	switch {
+	case c.Operation != 't' || d.Unwrap.Truncates:
+	case d.Unwrap.IgnoresTruncates:
+		refusal = sinks.FilteredOut
+	default:
 		refusal = truncateRefusal
 	}
 	if c.Operation == tablecopy.End && d.Unwrap.Replica {

@@ -34,6 +34,8 @@ type Unwrapping struct {
 	Replica bool
 	// Truncates means that a replica applies truncate events. Otherwise their rows have a column.Refusal.
 	Truncates bool
+	// IgnoresTruncates means that this refusal is sinks.FilteredOut, so the events are not rejected.
+	IgnoresTruncates bool
 	// Snapshots means that a replica applies the truncate records of a source with snapshots. Otherwise they are refused.
 	Snapshots bool
 	// Placeholder is what change events have instead of an unchanged value.
@@ -60,7 +62,7 @@ func (v *ValueConfig) completeUnwrap(d *config.File, path string) {
 	} else if strings.HasPrefix(v.UnavailableValue, "hex:") {
 		d.Problem(path+".unavailable_value", config.Problem{Text: "the hex: form is not supported; set a text placeholder in the connector"})
 	}
-	if d.Given(path+".truncates") && v.Truncates == "apply" && (v.key || v.Unwrap != "debezium") {
+	if d.Given(path+".truncates") && v.Truncates != "reject" && (v.key || v.Unwrap != "debezium") {
 		d.Problem(path+".truncates", config.Problem{Text: "applies only to values with unwrap: debezium"})
 	}
 	for name := range v.Columns {
@@ -73,7 +75,8 @@ func (v *ValueConfig) completeUnwrap(d *config.File, path string) {
 func (v *ValueConfig) unwrapping() Unwrapping {
 	return Unwrapping{Connect: v.Unwrap != "" && v.Format == "json", Debezium: v.Unwrap == "debezium" && !v.key,
 		Flattened: v.Unwrap != "debezium" && v.UnavailableValue != "", Placeholder: cmp.Or(v.UnavailableValue, DefaultPlaceholder),
-		Scalars: v.key && v.encoding() == JSON, Text: v.Format == "text", Truncates: v.Truncates == "apply" || v.snapshots, Snapshots: v.snapshots}
+		Scalars: v.key && v.encoding() == JSON, Text: v.Format == "text", Truncates: v.Truncates == "apply" || v.snapshots, Snapshots: v.snapshots,
+		IgnoresTruncates: v.Truncates == "ignore"}
 }
 
 // FindsUnchanged reports whether the placeholder in a field marks an unchanged value.

@@ -12,6 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/tablecopy"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 	"github.com/stream-arrow/twgd/sinks/internal/pgtext"
 )
@@ -218,6 +219,9 @@ func (x *identifier) noteTruncate(i int) {
 		return
 	}
 	x.placer.seek(i)
+	if refusal, ok := x.placer.envelopeValue(x.placer.at.envelope.refusal); ok && string(refusal.Bytes()) == sinks.FilteredOut {
+		return
+	}
 	if x.refuseUndecoded(i); !x.load.isRefused(i) {
 		x.truncates = append(x.truncates, i)
 	}

@@ -247,10 +247,13 @@ func (a *adder) text(field, i int) []byte {
 // record handles row i, and returns its key if the table gets the row.
 func (a *adder) record(i int, version *keyed.Version) (_ key, hasRow bool) {
 	o, operation, refusal := a.options, a.text(a.form.operation, i), a.text(a.form.refusal, i)
+	truncate := string(operation) == "t"
 	if string(refusal) == sinks.FilteredOut {
+		if truncate {
+			return key{}, false
+		}
 		refusal = nil
 	}
-	truncate := string(operation) == "t"
 	deleted := truncate || a.batch.Values.Row(i).Null() && (refusal == nil || string(operation) == "d")
 	tombstone := deleted && operation == nil && !a.form.hasBefore(a.batch, i)
 	sweep := truncate && tablecopy.IsSweep(&a.batch.Records[i])

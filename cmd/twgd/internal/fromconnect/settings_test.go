@@ -94,10 +94,10 @@ func TestDefaultsOfEachConnectorAreConverted(t *testing.T) {
 	const nessie = "iceberg.catalog.type=nessie; iceberg.catalog.uri=http://n/api/v2; iceberg.catalog.ref=audit"
 	for _, c := range []struct{ settings, has, lacks string }{
 		{debeziumSink + "batch.size=1", "nanoseconds: truncate", "truncates:"},
-		{debeziumUpsert + deletes, "truncates: reject", "deletes: ignore"},
+		{debeziumUpsert + deletes, "truncates: ignore", "deletes: ignore"},
 		{debeziumUpsert + "truncate.enabled=true; " + deletes, "truncates: apply", "deletes: ignore"},
-		{debeziumUpsert + unwrap + "truncate.enabled=true; " + deletes, "truncates: reject", "deletes: ignore"},
-		{unwrap + deletes + upsert, "truncates: reject", "deletes: ignore"},
+		{debeziumUpsert + unwrap + "truncate.enabled=true; " + deletes, "truncates: ignore", "deletes: ignore"},
+		{unwrap + deletes + upsert, "truncates: ignore", "deletes: ignore"},
 		{unwrap + "a.delete.tombstone.handling.mode=rewrite-with-tombstone; " + deletes + upsert, `'false' as "__deleted"`, "deletes: ignore"},
 		{debeziumUpsert + "auto.create=true; pk.fields=id", "create: false", "key: [id]"},
 		{confluentSink + "connection.sslmode=require", "d?sslmode=require", "tables:"},
@@ -118,7 +118,7 @@ func TestDefaultsOfEachConnectorAreConverted(t *testing.T) {
 		{tabularSink + upsertMode + "=true", "group: twgd-a start: earliest", "committed"},
 		{tabularSink + upsertMode + "=true", "table: n.t_twgd", "create: false"},
 		{tabularSink + unwrap + "a.add.fields=op; iceberg.tables.cdc-field=__op", "deletes: ignore", "truncates:"},
-		{tabularSink + unwrap + "a.add.fields=op; a.delete.handling.mode=rewrite; iceberg.tables.cdc-field=__op", "truncates: reject", "deletes: ignore"},
+		{tabularSink + unwrap + "a.add.fields=op; a.delete.handling.mode=rewrite; iceberg.tables.cdc-field=__op", "truncates: ignore", "deletes: ignore"},
 		{s3Sink + "flush.size=1", "metadata: key", "headers are both"},
 		{s3Sink + "store.kafka.keys=true", "where not __kafka_tombstone", "metadata: key"},
 		{s3Sink + "behavior.on.null.values=write", "metadata: key", "tables:"},

@@ -58,8 +58,7 @@ func (c *connector) convertTruncates(applies bool) {
 	case applies:
 		c.stream.set("decode.value.truncates", "apply")
 	default:
-		c.stream.set("decode.value.truncates", "reject")
-		c.note(Action, "connector.class", "a truncate event removes no rows, as in the connector, but twgd quarantines it and the audit reports it; see decode.value.truncates")
+		c.stream.set("decode.value.truncates", "ignore")
 	}
 }
 
