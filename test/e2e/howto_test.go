@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -50,7 +49,8 @@ var howToSituations = map[string]func(*howTo){
 	"receive-webhooks":       func(*howTo) {},
 	"replay-a-period":        (*howTo).loadThreeDays,
 	"change-kafka-clusters":  (*howTo).loadAndMirror,
-	"leave-kafka-connect":    (*howTo).stopConnector,
+	"leave-kafka-connect":    (*howTo).runConnector,
+	"hand-over-offsets":      (*howTo).addClicks,
 }
 
 // TestHowToPages_Long follows each page of docs/how-to. See [howTo.follow] for the meaning of its blocks.
@@ -103,6 +103,8 @@ type howTo struct {
 	names            [][2]string // a path or address in the page, and the one that the test uses for it
 	running          bool        // a node runs in the background
 	commands, checks int
+
+	lake *servers.IcebergServer // the page's catalog, to which a connector writes in the background
 }
 
 func newHowTo(t *testing.T, page string) *howTo {
@@ -277,7 +279,7 @@ func (h *howTo) session(text string) {
 	}
 }
 
-// check compares the result of a query with a Markdown table. With a running node, it waits for that result.
+// check compares the result of a query with a Markdown table. With a running node or connector, it waits for that result.
 func (h *howTo) check(query, table string) {
 	h.checks++
 	want := strings.Join(slices.Delete(strings.Split(strings.TrimSpace(table), "\n"), 1, 2), "\n")
@@ -293,7 +295,7 @@ func (h *howTo) check(query, table string) {
 		got := strings.Join(lines, "\n")
 		return got, got == want
 	}
-	if h.running {
+	if h.running || h.lake != nil {
 		harness.Await(h, "the result\n"+want, patience, look)
 	} else if got, ok := look(); !ok {
 		h.Errorf("%s%s\nbut the page shows:\n%s", query, got, want)
@@ -309,6 +311,10 @@ print(json.dumps([result.columns] + [["NULL" if v is None else v for v in row] f
 
 // query returns the column names and the rows of a query: from Postgres if the page has a database, and otherwise from DuckDB.
 func (h *howTo) query(sql string) (rows [][]string, err error) {
+	if h.lake != nil {
+		err = h.lake.Python(h.Context(), howToDuckDB, sql, &rows)
+		return rows, err
+	}
 	if h.dsn == "" {
 		err = servers.DeltaReaders(h.Context(), howToDuckDB, sql, &rows)
 		return rows, err
@@ -381,15 +387,38 @@ func (h *howTo) loadAndMirror() {
 	h.commit(mirror, "twgd-payments", "payments", 3)
 }
 
-// stopConnector leaves what a connector does that has written three of five records: its group's offset.
-func (h *howTo) stopConnector() {
-	suite.NeedsOurOwn(h, servers.EnvPG)
-	h.dsn = suite.Database(h)
-	u, err := url.Parse(h.dsn)
+// installKafkaTools puts Kafka's scripts on the page's path.
+func (h *howTo) installKafkaTools() {
+	harness.Must(h, servers.WriteKafkaTools(h.Context(), h.bin))
+}
+
+// runConnector starts the page's Iceberg connector on a topic with three records.
+func (h *howTo) runConnector() {
+	h.installKafkaTools()
+	h.topic(suite, "localhost:9092", "invoices", 3, howToValue)
+	suite.TopicNamed(h, "control-invoices", 1, nil)
+
+	var err error
+	h.lake, err = servers.Iceberg(h.Context(), servers.IcebergOptions{})
 	harness.Must(h, err)
-	h.substitute("localhost:5432/shop", u.Host+u.Path)
-	h.substitute("user=twgd", "user="+u.User.Username())
-	h.topic(suite, "localhost:9092", "invoices", 5,
-		`{"schema": {"type": "struct", "fields": [{"field": "id", "type": "int64"}, {"field": "amount", "type": "int64"}]}, "payload": `+howToValue+`}`)
-	h.commit(suite, "connect-invoices", "invoices", 3)
+	h.Cleanup(func() { harness.Must(h, h.lake.Close()) })
+	h.substitute("http://localhost:8181", h.lake.URL)
+
+	worker, err := servers.Connect(h.Context(), suite.Kafka.Brokers())
+	harness.Must(h, err)
+	h.Cleanup(func() { harness.Must(h, worker.Close()) })
+	h.substitute("http://localhost:8083", worker.URL)
+
+	settings := map[string]string{}
+	for line := range strings.Lines(h.actual(howToBlock.FindStringSubmatch(h.page)[2])) {
+		name, value, _ := strings.Cut(strings.TrimSpace(line), "=")
+		settings[name] = value
+	}
+	harness.Must(h, worker.Put(h.Context(), settings["name"], settings))
+}
+
+// addClicks creates a topic with five records, and no consumer group.
+func (h *howTo) addClicks() {
+	h.installKafkaTools()
+	h.topic(suite, "localhost:9092", "clicks", 5, howToValue)
 }
