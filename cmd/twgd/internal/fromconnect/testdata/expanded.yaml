@@ -64,6 +64,7 @@ streams:
       value:
         registry: glue
         nanoseconds: truncate
+        debezium_types: encoded
       key:
         format: json
         others: infer
@@ -98,6 +99,7 @@ streams:
         others: infer
         unwrap: connect
         nanoseconds: truncate
+        debezium_types: encoded
       key:
         format: json
         others: infer
@@ -168,6 +170,7 @@ streams:
       value:
         registry: msk
         nanoseconds: truncate
+        debezium_types: encoded
     tables:
       - name: t1_rows
         sql: |
@@ -202,6 +205,7 @@ streams:
       value:
         registry: secure
         nanoseconds: truncate
+        debezium_types: encoded
     sinks:
       - name: db
         postgres:

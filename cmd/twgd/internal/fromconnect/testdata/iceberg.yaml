@@ -29,6 +29,7 @@ streams:
         others: infer
         unwrap: connect
         nanoseconds: truncate
+        debezium_types: encoded
     tables:
       - name: t1_rows
         sql: |

@@ -12,7 +12,6 @@
 #   connection.password: put the password into the environment variable PGPASSWORD, or into ~/.pgpass
 #   insert.mode: an existing table needs twgd's metadata columns; with create: true its owner adds them, and otherwise the status shows the ALTER TABLE
 #   fields.whitelist: if a topic's schema lacks one of these fields, remove that field from the query
-#   connector.class: a truncate event removes no rows, as in the connector, but twgd quarantines it and the audit reports it; see decode.value.truncates
 #   errors.deadletterqueue.topic.name: rejects are written with the consumer's login, and have other headers than Connect's
 #   raw.to: twgd first stores every record here; a cluster needs a bucket (use --raw)
 #
@@ -40,7 +39,8 @@ streams:
         registry: customers-sink
         unwrap: debezium
         nanoseconds: truncate
-        truncates: reject
+        debezium_types: encoded
+        truncates: ignore
       key:
         registry: customers-sink
     tables:
