@@ -203,7 +203,9 @@ func (s *Config) probeSink(ctx context.Context, c *SinkConfig, p Probe) (places 
 		err = s.probeTables(ctx, tables)
 	}
 	*p.Unsampled = err == nil && ability.Of(sink).RowChecker != nil && c.Options.Typed()
-	if (err == nil && sinks.KeepsLatest(sink) || *p.Unsampled) && s.TableOf(c) == "" {
+	// The keys of a replica do not come from its query alone, and a sidecar need not be running yet.
+	derivable := s.TableOf(c) == "" || !sinks.KeepsLatest(sink) && !s.traitsOf(c).Volatile
+	if (err == nil && sinks.KeepsLatest(sink) || *p.Unsampled) && derivable {
 		warn := func(text string) {
 			if !slices.Contains(*p.Warnings, text) {
 				*p.Warnings = append(*p.Warnings, text)
@@ -350,6 +352,10 @@ const probeRecordsTime = 8 * time.Second
 func (s *Config) probeRecords(ctx context.Context, sink sinks.Sink, c *SinkConfig, unsampled *bool) error {
 	return s.withTrial(ctx, true, func(t *Trial) error {
 		values := t.sampleValues(sink, c)
+		tap, err := t.sampleTap(c)
+		if err != nil {
+			return err
+		}
 		limited, cancel := context.WithTimeout(ctx, probeRecordsTime)
 		defer cancel()
 		for b := range sample.Last(limited, t.sampling(0, slog.New(slog.DiscardHandler)), t.raw) {
@@ -362,7 +368,7 @@ func (s *Config) probeRecords(ctx context.Context, sink sinks.Sink, c *SinkConfi
 			}
 			var unfit error
 			seen := false
-			err = deriveSample(limited, values, b, func(rows *sinks.Batch) { // the last slice counts
+			err = deriveSample(limited, values, tap, b, func(rows *sinks.Batch) { // the last slice counts
 				unfit = checkRows(ctx, table, rows)
 				seen = len(rows.Records) > 0
 			})
@@ -387,10 +393,19 @@ func (t *Trial) sampleValues(sink sinks.Sink, c *SinkConfig) *schema.Values {
 	return values
 }
 
+// sampleTap returns the tap that applies a sink's query to samples, or nil if it has none.
+func (t *Trial) sampleTap(c *SinkConfig) (*tables.Tap, error) {
+	i := slices.Index(t.cfg.Definitions().Names(), t.cfg.TableOf(c))
+	if i < 0 {
+		return nil, nil
+	}
+	return t.graph.Try(t.cfg.Tables[i])
+}
+
 // deriveSample decodes a batch, and calls f with each slice of its rows.
-func deriveSample(ctx context.Context, values *schema.Values, b *record.Batch, f func(*sinks.Batch)) error {
+func deriveSample(ctx context.Context, values *schema.Values, tap *tables.Tap, b *record.Batch, f func(*sinks.Batch)) error {
 	rows := lane.NewOffered(b, time.Time{}, lane.NewIDs(b.Partition)).Rows()
-	return lane.NewDeriver(values, nil, trialMaxRecord).Derive(ctx, rows, func(s tables.Slice) error {
+	return lane.NewDeriver(values, tap, trialMaxRecord).Derive(ctx, rows, func(s tables.Slice) error {
 		f(s.Rows)
 		return nil
 	})

@@ -231,7 +231,7 @@ func (t *Trial) findReplicaGaps(ctx context.Context, c *SinkConfig, ends predece
 		}
 		var lacks bool
 		var failed error
-		err := deriveSample(ctx, values, b, func(rows *sinks.Batch) { lacks, failed = finder.LacksKeys(ctx, rows) })
+		err := deriveSample(ctx, values, nil, b, func(rows *sinks.Batch) { lacks, failed = finder.LacksKeys(ctx, rows) })
 		if err := errors.Join(err, failed); err != nil {
 			return gaps, err
 		}
