@@ -71,6 +71,7 @@ type stored struct {
 
 // find returns the visible rows with these keys, which must ascend, in the order of their keys.
 func (s Files) find(ctx context.Context, keys []key) (rows []stored, err error) {
+	s.Index.prefetch(ctx, s.Finder, s.Files)
 	var r blockReader
 	for i := range s.Files {
 		f := &s.Files[i]

@@ -17,6 +17,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/parquet/file"
 
+	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/scratch"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
 	"github.com/stream-arrow/twgd/sinks/internal/keyed"
@@ -262,6 +263,38 @@ func (x *Index) encode(to io.Writer, content *parquetfile.File, columns *mapping
 		return fmt.Errorf("write the key index: %w", w.Flush())
 	}
 	return nil
+}
+
+// maxPrefetched is the size of the largest data file that prefetch indexes.
+const maxPrefetched = 1 << 20
+
+// prefetch indexes several small files at once. Other nodes add one with each commit, and reading them in turn would
+// make a lookup so slow that its commit conflicts with the next one. It leaves errors to use.
+func (x *Index) prefetch(ctx context.Context, v tablesink.Finder, files []File) {
+	const atOnce = 16
+	var missing []tablesink.File
+	for _, f := range files {
+		if f.Size > maxPrefetched {
+			continue
+		}
+		path, err := x.path(f.File)
+		if err != nil {
+			return
+		}
+		if _, err := os.Stat(path); err != nil {
+			missing = append(missing, f.File)
+		}
+	}
+	if len(missing) < 2 {
+		return
+	}
+	_ = guard.ForEach(ctx, atOnce, missing, func(ctx context.Context, f tablesink.File) error {
+		content, err := v.Open(ctx, f)
+		if err != nil {
+			return err
+		}
+		return x.Put(f, content, v.Columns)
+	})
 }
 
 // use calls f for each segment of a data file. If that finds the cached file corrupt, it is built again, and f is

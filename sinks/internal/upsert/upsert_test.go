@@ -5,10 +5,13 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"math"
 	"os"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/RoaringBitmap/roaring/v2"
 	"github.com/apache/iceberg-go"
@@ -80,6 +83,43 @@ func TestIndexFindsKeysInAllSegments(t *testing.T) {
 	s.Index.Prune(nil)
 	if _, err := os.Stat(path); !os.IsNotExist(err) {
 		t.Errorf("the index outlives its data file: %v", err)
+	}
+}
+
+// slowFiles has the same content at every location, and takes a second for each read.
+type slowFiles []byte
+
+func (s slowFiles) ReadRange(_ context.Context, _ string, off, n int64) ([]byte, error) {
+	time.Sleep(time.Second)
+	if n < 0 {
+		return slices.Clone(s[off:]), nil
+	}
+	return slices.Clone(s[off : off+n]), nil
+}
+
+func TestSmallFilesOfOtherNodesAreIndexedTogether(t *testing.T) {
+	spool := &datafile.Spool{Dir: t.TempDir()}
+	defer spool.Close()
+	columns := mapping.Of(&catalog.Metadata{Schemas: []*iceberg.Schema{iceberg.NewSchema(0, must(mapping.Of(nil).Fit(DeletedSchema())).Table.Fields()...)}})
+	must(0, WriteDeleted(datafile.Rewriter{}, spool, columns, []Deletion{{Key: keyAt(1).hash(), Version: at(1)}}))
+	content := slowFiles(must(spool.ReadRange(t.Context(), "", 0, spool.Tell())))
+	lookUp := func(files int) (took time.Duration) {
+		s := Files{Finder: tablesink.Finder{Store: content, Columns: columns}, Index: NewIndex(t.TempDir(), "table")}
+		for i := range files {
+			s.Files = append(s.Files, File{File: tablesink.File{Location: fmt.Sprint(i), Size: int64(len(content)), Rows: 1}})
+		}
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			rows := must(s.find(t.Context(), []key{keyAt(1)}))
+			took = time.Since(began)
+			if len(rows) != files || rows[files-1].file != int32(files-1) || rows[files-1].version != at(1) {
+				t.Errorf("found %+v in %d files", rows, files)
+			}
+		})
+		return took
+	}
+	if one, ten := lookUp(1), lookUp(10); ten != one {
+		t.Errorf("one file takes %v, and ten take %v", one, ten)
 	}
 }
 
