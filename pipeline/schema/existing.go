@@ -55,8 +55,8 @@ func isTime(k column.Kind) bool { return k >= column.Date && k <= column.LocalTi
 func isInteger(k column.Kind) bool { return k == column.Int32 || k == column.Int64 }
 
 // preferTables adapts the undeclared fields that a topic lacks to their columns in existing tables. The first table
-// that changes a field's type decides. Each element of lists may be nil.
-func (d *BatchDecoder) preferTables(ctx context.Context, t *topic, writer []column.Field, prefer preference, lists ...func() []sinks.Typer) []column.Field {
+// that changes a field's type decides.
+func (d *BatchDecoder) preferTables(ctx context.Context, t *topic, writer []column.Field, prefer preference) []column.Field {
 	if !d.InferFromTables {
 		return writer
 	}
@@ -71,7 +71,7 @@ func (d *BatchDecoder) preferTables(ctx context.Context, t *topic, writer []colu
 		return writer
 	}
 	var tables []sinks.Typer
-	for _, list := range lists {
+	for _, list := range []func() []sinks.Typer{d.Tables, d.DerivedTables} {
 		if list != nil {
 			tables = append(tables, list()...)
 		}

@@ -76,3 +76,11 @@ func TestExistingColumnsOutliveAChangeOfDebeziumTypes(t *testing.T) {
 		}
 	}
 }
+
+func TestInferredColumnFollowsTheTableOfAQuery(t *testing.T) {
+	v := valuesOf(t, "{value: {format: json, others: infer, infer_numbers: double, infer_from_tables: true}}")
+	v.DerivedTables = func() []sinks.Typer { return []sinks.Typer{tableOf{"n": column.Int64}} }
+	decoder := v.Decoder(false)
+	same(t, cells(t, decoder, keyed("", `{"n":3}`)), `n=3`)
+	same(t, cells(t, decoder, keyed("", `{"n":9007199254740993}`)), `n=9007199254740993`)
+}

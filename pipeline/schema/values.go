@@ -43,7 +43,7 @@ type Values struct {
 
 	Lenient bool // as in json.Format; structs also gain members
 
-	// InferFromTables gives inferred columns the types that they have in Tables. The times of a schema also follow
+	// InferFromTables gives inferred columns and the times of a schema the types that they have in Tables, or else in
 	// DerivedTables, which know only the columns that their queries copy. Both may be nil.
 	InferFromTables bool
 	Tables          func() []sinks.Typer
@@ -312,9 +312,9 @@ func (d *BatchDecoder) add(ctx context.Context, kept columns, t *topic, ref Ref,
 	schemaless := d.Unwrap.schemaless(s)
 	writer = replaceFields(d.deferWholeNumbers(t, s, writer), d.lacks.fields)
 	if schemaless && !rules.Closed {
-		writer = d.preferTables(ctx, t, writer, inferredType, d.Tables)
+		writer = d.preferTables(ctx, t, writer, inferredType)
 	} else if !rules.Closed {
-		writer = d.preferTables(ctx, t, writer, timeEncoding, d.Tables, d.DerivedTables)
+		writer = d.preferTables(ctx, t, writer, timeEncoding)
 	}
 	if needed, err := d.needsRecordType(ctx, t, s); err != nil {
 		return d.ofColumns(err)
