@@ -552,7 +552,12 @@ func (o Options) fit(m metacol.Layout, columns map[string]found) (l layout, prob
 	}
 	switch {
 	case own == 0:
-		return l, []string{"all metadata columns, such as " + recordColumns(m.NoID)[0] + ", are missing; add them, choose a new table name for twgd to create, or set keep: latest to take over a table with a primary key"}
+		var definitions []string
+		for _, want := range o.columns(m) {
+			definitions = append(definitions, want.name+" "+want.sqlType)
+		}
+		return l, []string{"all metadata columns, such as " + recordColumns(m.NoID)[0] + ", are missing; add them (" + strings.Join(definitions, ", ") + "), " +
+			"choose a new table name for twgd to create, or set keep: latest to take over a table with a primary key"}
 	case may == 0:
 		return l, []string{"permission denied: the user lacks the INSERT privilege"}
 	}
