@@ -15,7 +15,7 @@ const handWritten = `version: 2
 node: {data_dir: %[1]s/node, http: "127.0.0.1:0"}
 streams:
   - name: s
-    source: {kafka: {brokers: [%[2]q], topics: [%[3]s]}}
+    source: {kafka: {brokers: [%[2]q], topics: [%[3]s], group: %[3]s}}
     raw: {to: "file://%[1]s/raw"}
     decode: {key: {format: json}, value: {format: json, unwrap: debezium, truncates: ignore}}
     sinks:

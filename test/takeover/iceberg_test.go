@@ -60,7 +60,7 @@ var icebergCases = map[string]icebergCase{
 		iceberg.table.NAMESPACE.ann.route-regex=A.*
 		iceberg.table.NAMESPACE.bob.route-regex=Bob`,
 		topicHalves: flatOrders, rows: map[string]rowCounts{"ann": {1, 2}, "bob": {1, 2}}},
-	"partitions": {settings: oneTable + creates + "tasks.max=2\niceberg.tables.default-partition-by=customerName,bucket(id, 4)",
+	"partitions": {settings: oneTable + creates + "iceberg.tables.default-partition-by=customerName,bucket(id, 4)",
 		topicHalves: topicHalves{
 			before: []harness.Record{addressed.flat(1, `"customerName":"Ann","address":{"City":"Köln"}`), inPartition(1, addressed.flat(2, ""))},
 			after: []harness.Record{inPartition(1, addressed.flat(3, `"customerName":"Ann"`)),
@@ -76,6 +76,11 @@ var icebergCases = map[string]icebergCase{
 			before: []harness.Record{schemaless(1, `"userName":"Ann","n":3,"ratio":0.5,"at":"2026-01-01T10:00:00+02:00","tags":["a"],"geo":{"lat":1.5}`), tombstone(1)},
 			after: []harness.Record{schemaless(2, `"userName":"Bob","n":9007199254740993,"ratio":2,"at":"2026-01-01T10:00:00.123456789+02:00","tags":[],"geo":{"lat":2}`),
 				tombstone(2), schemaless(3, `"giftNote":"hi","paid":true,"score":0.25,"seenAt":"2026-01-01T10:00:00+02:00"`)}},
+		rows: inOrders(1, 3)},
+	"wholefirst": {settings: oneTable + creates + noSchemas, // the first values that twgd sees do not show the types of the columns
+		topicHalves: topicHalves{
+			before: []harness.Record{schemaless(1, `"n":3,"ratio":0.5,"code":"a"`)},
+			after:  []harness.Record{schemaless(2, `"n":4,"ratio":2,"code":"2026-01-01"`), schemaless(3, `"note":"","day":"2026-01-01","zip":"01067"`)}},
 		rows: inOrders(1, 3)},
 	"newjson": {settings: oneTable + creates + noSchemas,
 		topicHalves: topicHalves{
