@@ -9,7 +9,8 @@ func (c *connector) convertValue() {
 	}
 	if c.kind == debeziumJDBC && !c.chain.unwrapped && !c.chain.changesFields() { // its JDBC sink unwraps change events itself
 		c.chain.unwrapped = true
-		c.note(Action, "connector.class", "whole change events are assumed, and other records are rejected; for flattened events, set unwrap to connect or remove it")
+		c.note(Action, "connector.class", "whole change events are assumed, and other records are rejected; for flattened events, set unwrap to connect or remove it, "+
+			"and remove truncates and any condition on _op")
 	}
 	if c.chain.unwrapped {
 		if c.class("value.converter") == "ProtobufConverter" {
@@ -22,6 +23,9 @@ func (c *connector) convertValue() {
 	}
 	if !c.schemaless() { // otherwise a time that is finer than a microsecond would be null
 		value.set("nanoseconds", "truncate")
+	}
+	if c.plainJSON() && !c.schemaless() && !strings.EqualFold(c.get(nullToDefault), "false") {
+		c.note(Unsupported, nullToDefault, "a null stays null, where JsonConverter gives the field the default of its schema")
 	}
 	if !c.schemaless() && c.kind != debeziumJDBC { // only that connector knows Debezium's types
 		value.set("debezium_types", "encoded")
@@ -157,3 +161,5 @@ func (c *connector) glue(prefix string) *tree {
 	}
 	return r
 }
+
+const nullToDefault = "value.converter.replace.null.with.default"

@@ -72,6 +72,7 @@ func (c *connector) convertReplica(pg *tree, fieldsKey string, fromValue bool) {
 	pg.set("keep", "latest")
 	c.chain.keepsLatest = true
 	c.note(Action, "insert.mode", "an existing table needs twgd's metadata columns; with create: true its owner adds them, and otherwise the status shows the ALTER TABLE")
+	c.note(Unsupported, "insert.mode", "a record replaces all fields of its row, so a field that its schema lacks becomes null, where the connector keeps the earlier value")
 	fields := c.list(fieldsKey)
 	if !fromValue {
 		fields, fromValue = c.keyColumns(fieldsKey, fields)

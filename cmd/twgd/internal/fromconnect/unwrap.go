@@ -47,7 +47,8 @@ func (t step) unwrap() {
 func (c *connector) checkDeletes() {
 	if t := c.chain.deleteAsRow; t != nil && !c.chain.removesRows {
 		t.refuse("the connector stores a delete as a row with its former values, but in twgd a delete has no fields; " +
-			"let deletes remove their rows, or remove the transform and store whole events")
+			"let deletes remove their rows, by delete.enabled with tombstones that are not dropped, or by the cdc-field of Tabular's sink; " +
+			"or remove the transform and store whole events")
 	}
 }
 

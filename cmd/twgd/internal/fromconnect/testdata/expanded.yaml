@@ -2,6 +2,9 @@
 #
 # No equivalent in twgd:
 #   capture: the whole connector: connector.class: the converted sinks may still read its topics; to replace it, convert it alone
+#   json: value.converter.replace.null.with.default: a null stays null, where JsonConverter gives the field the default of its schema
+#   json: insert.mode: a record replaces all fields of its row, so a field that its schema lacks becomes null, where the connector keeps the earlier value
+#   mirror: insert.mode: a record replaces all fields of its row, so a field that its schema lacks becomes null, where the connector keeps the earlier value
 #
 # Before the first start:
 #   glue: bootstrap.servers: set source.kafka.brokers and its login, or convert again with --worker or --brokers
@@ -17,7 +20,7 @@
 #   mirror: consumer.override.sasl.jaas.config: set the environment variable MIRROR_KAFKA_CLIENT_ID to its clientId
 #   mirror: consumer.override.sasl.jaas.config: set the environment variable MIRROR_KAFKA_CLIENT_SECRET to its clientSecret
 #   mirror: value.converter.apicurio.registry.url: check that ids and id_bytes match the producers
-#   mirror: connector.class: whole change events are assumed, and other records are rejected; for flattened events, set unwrap to connect or remove it
+#   mirror: connector.class: whole change events are assumed, and other records are rejected; for flattened events, set unwrap to connect or remove it, and remove truncates and any condition on _op
 #   mirror: connection.url: set the environment variable MIRROR_DSN to postgres://user:password@host:5432/database
 #   mirror: insert.mode: an existing table needs twgd's metadata columns; with create: true its owner adds them, and otherwise the status shows the ALTER TABLE
 #   msk: bootstrap.servers: set source.kafka.brokers and its login, or convert again with --worker or --brokers

@@ -1,6 +1,7 @@
 # Converted from Kafka Connect.
 #
 # No equivalent in twgd:
+#   insert.mode: a record replaces all fields of its row, so a field that its schema lacks becomes null, where the connector keeps the earlier value
 #   quote.sql.identifiers: existing columns keep their capital letters, but twgd gives new columns lower-case names
 #
 # Before the first start:
