@@ -16,8 +16,8 @@ import (
 // abandonedSuffix ends the name of that mark, which is stored beside the presence.
 const abandonedSuffix = ".abandoned"
 
-// lapse is how long a session must have gone without reading the state before it looks for the mark. A cluster
-// forgets a member only after a much longer silence.
+// lapse is how long a session must have gone without reading the state before it looks for the mark. An erasure
+// waits longer than that for any process.
 const lapse = time.Minute
 
 // Abandon marks the processes of a node that have not stopped in order. It marks none, and returns false, if one of

@@ -60,13 +60,15 @@ var actions = []action{
 	{name: "apply without waiting", weight: 1, run: applyWithoutWaiting, alone: true},
 	{name: "apply beside a suspension", weight: 1, run: applyBesideSuspension, alone: true, clustered: true},
 	{name: "forget behind a rebuild", weight: 1, run: forgetBehindRebuild, alone: true},
-	{name: "forget without a node", weight: 1, run: forgetWithoutNode, alone: true, clustered: true},
 	{name: "apply twice at once", weight: 1, run: applyTwice, alone: true},
 	{name: "post during an apply", weight: 1, run: postDuringApply, alone: true},
 	{name: "abandon an apply", weight: 1, run: abandonApply, alone: true},
 	{name: "apply a bad cast", weight: 1, run: applyBadCast, alone: true},
 	{name: "retype after a retention", weight: 1, run: retypeAfterRetention, alone: true},
 	{name: "forget an address", weight: 2, run: forgetAddress},
+
+	// This one has its own test and is never drawn, because what other actions leave behind may delay an erasure too.
+	{name: "forget without a node", run: forgetWithoutNode, alone: true, clustered: true},
 }
 
 func actionNamed(name string) action {
