@@ -175,6 +175,8 @@ func (w *ConnectWorker) Failure(ctx context.Context, name string) (traces string
 }
 
 func (w *ConnectWorker) call(ctx context.Context, method, path string, body []byte) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute) // a standalone worker can hang while it stops a connector
+	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, method, w.URL+path, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
