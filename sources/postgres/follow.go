@@ -226,8 +226,12 @@ func (r *receiver) flush(ctx context.Context) error {
 	if r.flushed = time.Now(); r.translator.complete <= r.stuck && len(r.outbox.entries) == 0 {
 		return nil // any piece would clear the error from the status
 	}
-	return r.outbox.flush(ctx, r.translator.complete, !r.deps.Once && !r.behind && len(r.departed) == 0)
+	return r.outbox.flush(ctx, r.translator.complete, !r.deps.Once && r.caughtUp())
 }
+
+// caughtUp reports whether the server is known to have nothing more. Silence does not show that before the changes
+// have reached the session's inspection, because the server first decodes its WAL from the slot's restart position.
+func (r *receiver) caughtUp() bool { return r.reached && !r.behind }
 
 // await sends the records that have lingered, and reads from the server once.
 func (r *receiver) await(ctx context.Context) error {
