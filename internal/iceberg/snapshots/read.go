@@ -20,6 +20,7 @@ import (
 	"github.com/apache/iceberg-go"
 
 	"github.com/stream-arrow/twgd/internal/iceberg/catalog"
+	"github.com/stream-arrow/twgd/internal/objstore"
 )
 
 // Store holds a table's files.
@@ -138,13 +139,27 @@ func (t Tree) Manifests(ctx context.Context, s *catalog.Snapshot) ([]iceberg.Man
 	return list, nil
 }
 
-// each decodes the live entries of a manifest one at a time.
-func (t Tree) each(ctx context.Context, m iceberg.ManifestFile, visit func(iceberg.ManifestEntry) error) error {
-	return t.Walk(ctx, m, func(e iceberg.ManifestEntry) error {
-		if e.Status() == iceberg.EntryStatusDELETED {
-			return nil
-		}
-		return visit(e)
+// bytesAhead limits the size of the manifests that are fetched at once.
+const bytesAhead = 8 << 20
+
+// each decodes the live entries of manifests one at a time, in order. It fetches several manifests at once, because
+// a commit that waits for each in turn is likely to lose to another writer.
+func (t Tree) each(ctx context.Context, manifests []iceberg.ManifestFile, visit func(iceberg.ManifestEntry) error) error {
+	type fetched struct {
+		manifest iceberg.ManifestFile
+		data     []byte
+	}
+	fetch := func(ctx context.Context, m iceberg.ManifestFile) (fetched, error) {
+		data, err := t.Store.Read(ctx, m.FilePath())
+		return fetched{m, data}, err
+	}
+	return objstore.Ahead(ctx, mergeAt, bytesAhead, manifests, iceberg.ManifestFile.Length, fetch, func(f fetched) error {
+		return walk(f.manifest, f.data, func(e iceberg.ManifestEntry) error {
+			if e.Status() == iceberg.EntryStatusDELETED {
+				return nil
+			}
+			return visit(e)
+		})
 	})
 }
 
@@ -154,6 +169,10 @@ func (t Tree) Walk(ctx context.Context, m iceberg.ManifestFile, visit func(icebe
 	if err != nil {
 		return err
 	}
+	return walk(m, data, visit)
+}
+
+func walk(m iceberg.ManifestFile, data []byte, visit func(iceberg.ManifestEntry) error) error {
 	for entry, err := range decode(m, data) {
 		if err != nil {
 			return fmt.Errorf("manifest %s is %w: %v", m.FilePath(), ErrCorrupt, err)
@@ -173,7 +192,7 @@ func (t Tree) Entries(ctx context.Context, m iceberg.ManifestFile) ([]Entry, err
 	if ok {
 		return entries, nil
 	}
-	err := t.each(ctx, m, func(e iceberg.ManifestEntry) error {
+	err := t.each(ctx, []iceberg.ManifestFile{m}, func(e iceberg.ManifestEntry) error {
 		f, columns := e.DataFile(), fnv.New64a()
 		fmt.Fprint(columns, slices.DeleteFunc(slices.Sorted(maps.Keys(f.ColumnSizes())), func(id int) bool { return id > lastFieldID }))
 		entry := entryOf(e)
@@ -213,15 +232,18 @@ func (t Tree) Deletes(ctx context.Context, s *catalog.Snapshot) ([]Entry, error)
 
 func (t Tree) files(ctx context.Context, s *catalog.Snapshot, content iceberg.ManifestContent) (out []Entry, err error) {
 	manifests, err := t.Manifests(ctx, s)
-	for _, m := range manifests {
-		if m.ManifestContent() == content {
-			entries, err := t.Entries(ctx, m)
-			if out = append(out, entries...); err != nil {
-				return nil, err
-			}
-		}
+	if err != nil {
+		return nil, err
 	}
-	return out, err
+	manifests = slices.DeleteFunc(slices.Clone(manifests), func(m iceberg.ManifestFile) bool { return m.ManifestContent() != content })
+	err = objstore.Ahead(ctx, mergeAt, bytesAhead, manifests, iceberg.ManifestFile.Length, t.Entries, func(entries []Entry) error {
+		out = append(out, entries...)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
 }
 
 func decode(m iceberg.ManifestFile, data []byte) iter.Seq2[iceberg.ManifestEntry, error] {

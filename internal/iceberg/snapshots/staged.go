@@ -17,7 +17,7 @@ type Staged struct {
 func (w *writer) adopt(ctx context.Context, from *Staged) (out []iceberg.ManifestFile, _ error) {
 	var files []iceberg.DataFile
 	for i, m := range from.Manifests {
-		err := from.Tree.each(ctx, m, func(e iceberg.ManifestEntry) error {
+		err := from.Tree.each(ctx, []iceberg.ManifestFile{m}, func(e iceberg.ManifestEntry) error {
 			files = append(files, e.DataFile())
 			return nil
 		})

@@ -269,23 +269,17 @@ func (w *writer) rewrite(ctx context.Context, inputs []iceberg.ManifestFile, gon
 		suffix = erasureSuffix
 	}
 	return w.manifest(ctx, inputs[0].PartitionSpecID(), inputs[0].ManifestContent(), suffix, func(to *encoder) error {
-		for _, m := range inputs {
-			err := w.each(ctx, m, func(e iceberg.ManifestEntry) error {
-				if !entryOf(e).in(gone) {
-					return to.write((*iceberg.ManifestWriter).Existing, e)
-				}
-				bare, err := w.removed(spec, entryOf(e), e.DataFile().EqualityFieldIDs())
-				if err != nil {
-					return err
-				}
-				sequence := e.SequenceNum()
-				return to.write((*iceberg.ManifestWriter).Delete, iceberg.NewManifestEntry(iceberg.EntryStatusDELETED, &w.Snapshot.ID, &sequence, e.FileSequenceNum(), bare))
-			})
+		return w.each(ctx, inputs, func(e iceberg.ManifestEntry) error {
+			if !entryOf(e).in(gone) {
+				return to.write((*iceberg.ManifestWriter).Existing, e)
+			}
+			bare, err := w.removed(spec, entryOf(e), e.DataFile().EqualityFieldIDs())
 			if err != nil {
 				return err
 			}
-		}
-		return nil
+			sequence := e.SequenceNum()
+			return to.write((*iceberg.ManifestWriter).Delete, iceberg.NewManifestEntry(iceberg.EntryStatusDELETED, &w.Snapshot.ID, &sequence, e.FileSequenceNum(), bare))
+		})
 	})
 }
 
