@@ -406,3 +406,19 @@ func TestTheCommitterReportsAFailedCommit(t *testing.T) {
 		}
 	})
 }
+
+func TestAReplicaWithSeveralWritersIsMaintainedOnceAMinute(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleet(t, 10, true)
+		ownRounds := 0
+		for second := range 3 * 60 {
+			if !f.groups[second%10].Delegate(t.Context(), oneTable) {
+				ownRounds++
+			}
+			time.Sleep(time.Second)
+		}
+		if rounds := ownRounds + len(f.maintained); rounds != 3 {
+			t.Errorf("three minutes had %d rounds of upkeep, want 3", rounds)
+		}
+	})
+}

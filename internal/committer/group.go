@@ -69,14 +69,15 @@ type Group struct {
 	version     int64               // of the owners from which writers was derived
 	checked     time.Time           // when that was last compared
 	unreachable map[string]time.Time
-	queues      map[string]*queue // by table
+	queues      map[string]*queue    // by table
+	maintained  map[string]time.Time // when the last upkeep of each table of a replica began
 }
 
 // New returns the Group of a sink. replica means that the sink keeps one row per key. Its deletes depend on the exact
 // version of a table, so its nodes take turns instead of sending offers. Only the values of ctx are used.
 func New(ctx context.Context, opt Options, tables Tables, replica bool) *Group {
 	g := &Group{opt: opt, tables: tables, replica: replica, slots: make(chan struct{}, guard.Requests),
-		unreachable: map[string]time.Time{}, queues: map[string]*queue{}}
+		unreachable: map[string]time.Time{}, queues: map[string]*queue{}, maintained: map[string]time.Time{}}
 	g.ctx, g.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	return g
 }

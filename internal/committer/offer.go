@@ -89,20 +89,6 @@ func (g *Group) Send(ctx context.Context, table string, o Offer) Result {
 	return Result{Outcome: answer.Outcome, Holds: decodeSpans(answer.Holds)}
 }
 
-// delegateTime limits the wait for a committer to accept the upkeep of a table.
-const delegateTime = 5 * time.Second
-
-// Delegate asks the committer of a table to maintain it. If it returns false, this node must do that itself.
-func (g *Group) Delegate(ctx context.Context, table string) bool {
-	committer, shared := g.committerOf(table)
-	if !shared || !g.isOther(committer) {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, delegateTime)
-	defer cancel()
-	return g.call(ctx, committer.node, g.request(kindMaintain, committer)).Outcome == Committed
-}
-
 func (g *Group) request(k kind, to writer) request {
 	return request{Version: version, Kind: k, Stream: g.opt.Stream, Sink: g.opt.Sink, Topic: to.topic, Sender: g.opt.Node,
 		Revision: g.opt.Revision, Opened: g.opt.Opened}

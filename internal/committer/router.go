@@ -62,7 +62,7 @@ func (g *Group) serve(ctx context.Context, q request) reply {
 	switch {
 	case q.Revision != g.opt.Revision:
 		return unavailable
-	case q.Kind == kindMaintain && g.tables.Maintain(q.Topic):
+	case q.Kind == kindMaintain && g.maintain(q.Topic):
 		return reply{Outcome: Committed}
 	case q.Kind != kindOffer || g.replica:
 		return reply{Outcome: Refused}
