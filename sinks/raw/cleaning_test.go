@@ -91,13 +91,21 @@ func TestAProcessCleansAsSoonAsItHasTakenAPartition(t *testing.T) {
 
 // An erasure waits for a suspended process only until its log has expired.
 func TestAProcessDeletesACommitThatArrivesAfterALongSuspension(t *testing.T) {
-	for _, folded := range []bool{true, false} {
+	for _, c := range []struct {
+		period time.Duration
+		folded bool
+	}{
+		{time.Minute, true},
+		{time.Minute, false},
+		{time.Hour, false}, // an erasure may stop waiting before the period has passed
+	} {
+		folded := c.folded
 		synctest.Test(t, func(t *testing.T) {
 			bucket := openBucket(t, memURL())
-			successor := openStore(t, raw.Options{Bucket: bucket, Codec: "null", Fold: time.Minute})
+			successor := openStore(t, raw.Options{Bucket: bucket, Codec: "null", Fold: c.period})
 			armed, lateKey := false, ""
 			var lines strings.Builder
-			sleeper := openStore(t, raw.Options{Codec: "null", Fold: time.Minute, Log: slog.New(slog.NewTextHandler(&lines, nil)), Bucket: interruptedBucket{bucket, func(op, key string) {
+			sleeper := openStore(t, raw.Options{Codec: "null", Fold: c.period, Log: slog.New(slog.NewTextHandler(&lines, nil)), Bucket: interruptedBucket{bucket, func(op, key string) {
 				if !armed || op != "create" {
 					return
 				}
