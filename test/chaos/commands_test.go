@@ -24,7 +24,8 @@ func (f *fault) ask(n *node, allowed []int, args ...string) (code int) {
 }
 
 func (f *fault) judge(n *node, allowed []int, args []string, code int, printed string) int {
-	f.logf("%s on %s exited with code %d: %.400q", args, n.Name, code, printed)
+	const logged = 600 // bytes at the end, where a command gives its result or its error
+	f.logf("%s on %s exited with code %d: %q", args, n.Name, code, printed[max(0, len(printed)-logged):])
 	if code != 0 && !slices.Contains(allowed, code) {
 		f.report(finding{Kind: "command", Where: args[0], Text: fmt.Sprintf("%s on %s exited with code %d: %s", args, n.Name, code, printed)})
 	}
