@@ -3,6 +3,7 @@
 package fleet
 
 import (
+	"cmp"
 	"crypto/rand"
 	"fmt"
 	"os"
@@ -27,6 +28,9 @@ func (n *Node) config() string {
 		"streams": append([]any{}, n.fleet.Streams...),
 	}
 	set(file["node"].(map[string]any), "shutdown_grace", n.fleet.Grace)
+	if n.fleet.RandomIDs {
+		delete(file["node"].(map[string]any), "ordinal")
+	}
 	if n.Mode != "" {
 		file["node"].(map[string]any)["mode"] = n.Mode
 	}
@@ -62,7 +66,7 @@ func (n *Node) cluster() map[string]any {
 		out["advertise"] = n.host.Address
 	}
 	if !f.Unlisted {
-		out["join"] = f.Addresses()
+		out["join"] = f.Addresses()[:cmp.Or(f.Seeds, len(f.Nodes))]
 	}
 	set(out, "found_after", f.FoundAfter)
 	return out

@@ -10,10 +10,12 @@ package fleet
 
 import (
 	"cmp"
+	"crypto/rand"
 	"fmt"
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -33,6 +35,8 @@ type Options struct {
 	ResumeWith   string
 	Alone        bool           // no join addresses and no secret: a cluster of one
 	Unlisted     bool           // leaves cluster.join out
+	Seeds        int            // how many of the nodes cluster.join lists; 0: all
+	RandomIDs    bool           // gives the nodes random ids and no ordinals, like the pods of a Deployment
 	Cluster      string         // its name; empty: test
 	Backup       map[string]any // cluster.backup
 	Env          []string       // for the processes
@@ -86,6 +90,9 @@ func (f *Fleet) node(i int) *Node {
 	harness.Must(f, os.Mkdir(dir, 0o755))
 	n := &Node{Name: fmt.Sprintf("n%d", i), Number: i, Data: filepath.Join(dir, "data"), Program: f.Program,
 		fleet: f, host: f.Lab.Host(i), dir: dir, port: 7481}
+	if f.RandomIDs {
+		n.Name = "twgd-" + strings.ToLower(rand.Text()[:10]) + "x" // a final number would be taken as an ordinal
+	}
 	f.Cleanup(n.end)
 	return n
 }
