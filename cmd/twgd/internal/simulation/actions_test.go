@@ -50,6 +50,7 @@ var actions = []action{
 	{name: "partition", weight: 2, run: partitionNode, clustered: true},
 	{name: "scale", weight: 2, run: scale, claim: "scaling", clustered: true},
 	{name: "replace a voter", weight: 1, run: replaceVoter, claim: "scaling", clustered: true},
+	{name: "fail a committer", weight: 2, run: failCommitter, clustered: true},
 	{name: "lose replies", weight: 2, run: loseReplies, claim: "the store"},
 	{name: "break a table", weight: 3, run: breakTable},
 	{name: "reset connections", weight: 1, run: resetConnections},
@@ -67,8 +68,9 @@ var actions = []action{
 	{name: "retype after a retention", weight: 1, run: retypeAfterRetention, alone: true},
 	{name: "forget an address", weight: 2, run: forgetAddress},
 
-	// This one has its own test and is never drawn, because what other actions leave behind may delay an erasure too.
+	// These have their own tests and are never drawn, because what other actions leave behind may break their time limits.
 	{name: "forget without a node", run: forgetWithoutNode, alone: true, clustered: true},
+	{name: "fail every way", run: failEveryWay, alone: true, clustered: true},
 }
 
 func actionNamed(name string) action {

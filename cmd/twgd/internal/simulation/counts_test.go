@@ -12,6 +12,8 @@ import (
 type requestCounts struct {
 	mu      sync.Mutex
 	current tally
+	// committers has the process that has last tried to commit to a table, by the table's folder.
+	committers map[string]string
 }
 
 // tally has the counts of one period.
@@ -27,7 +29,7 @@ type sentRequest struct {
 }
 
 func newRequestCounts() *requestCounts {
-	c := &requestCounts{}
+	c := &requestCounts{committers: map[string]string{}}
 	c.take()
 	return c
 }
@@ -36,6 +38,16 @@ func (c *requestCounts) add(process string, r request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.current.requests[sentRequest{process, r}]++
+	if r.commits() {
+		folder, _, _ := strings.Cut(r.key, "_delta_log/")
+		c.committers[folder] = process
+	}
+}
+
+func (c *requestCounts) lastCommitter(folder string) (process string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.committers[folder]
 }
 
 func (c *requestCounts) addCommit(folder string) {

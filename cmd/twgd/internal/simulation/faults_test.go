@@ -132,19 +132,29 @@ func scale(o *operator) {
 	}
 }
 
-// replaceVoter adds a standby, and kills a voter until the standby has its vote. The standby leaves afterwards.
-func replaceVoter(o *operator) {
-	spare := o.machines[o.Nodes]
+// replaceVoter does not demand that the vote moves, because other actions may have ended the quorum.
+func replaceVoter(o *operator) { o.killVoterBesideStandby(pick(o, companions)) }
+
+// killVoterBesideStandby adds a standby, begins another action, and kills a voter until the standby has its vote. It
+// reports whether that took at most a minute. The standby leaves afterwards.
+func (o *operator) killVoterBesideStandby(companion action) (replaced bool) {
+	spare, voter := o.machines[o.Nodes], o.anyMachine()
 	o.holding(spare.name, func() {
 		o.start(spare)
 		o.sleep(20 * time.Second)
-		o.disturb(func(m *machine) {
-			o.kill(m)
-			o.note("%v has taken over a vote: %v", spare, o.within(time.Minute, func() bool { return o.votes(spare) }))
-			o.start(m)
-		})
+		if voter.node != nil && !o.claims[voter.name] {
+			o.holding(voter.name, func() {
+				o.fork().begin(companion)
+				o.linger(3 * time.Second)
+				o.kill(voter)
+				replaced = o.within(time.Minute, func() bool { return o.votes(spare) })
+				o.note("%v has taken over a vote: %v", spare, replaced)
+				o.start(voter)
+			})
+		}
 		o.leave(spare)
 	})
+	return replaced
 }
 
 // votes reports whether a node calls itself a voter.

@@ -32,6 +32,11 @@ var plantedBugs = []struct {
 		edits:   planted.Edits{"cmd/twgd/internal/rollout/stream.go": {{"Reopen: s.Restart,", "Reopen: func(context.Context) error { return nil },"}}},
 		actions: []string{"retype"}, kinds: []kind{wrongRow, stuck},
 	},
+	{
+		name:    "a sender deletes files that the committer has committed",
+		edits:   planted.Edits{"internal/committer/offer.go": {{"answer = reply{Outcome: Unknown}", "answer = reply{Outcome: Refused}"}}},
+		actions: []string{"fail a committer"}, kinds: []kind{lost},
+	},
 }
 
 // With -short, it only checks that the bugs still fit the source.
