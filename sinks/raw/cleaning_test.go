@@ -24,6 +24,11 @@ func (b interruptedBucket) Dirs(ctx context.Context, prefix string) ([]string, e
 	return b.Bucket.Dirs(ctx, prefix)
 }
 
+func (b interruptedBucket) List(ctx context.Context, prefix, after string, limit int) ([]objstore.Entry, error) {
+	b.before("list", prefix)
+	return b.Bucket.List(ctx, prefix, after, limit)
+}
+
 func (b interruptedBucket) Create(ctx context.Context, key string, body []byte) error {
 	b.before("create", key)
 	return b.Bucket.Create(ctx, key, body)
@@ -87,6 +92,28 @@ func TestAProcessCleansAsSoonAsItHasTakenAPartition(t *testing.T) {
 	if err := b.Fold(t.Context()); err != nil || !listed {
 		t.Fatalf("Fold: %v; the logs were listed: %v", err, listed)
 	}
+}
+
+func TestAProcessThatDoesNotCleanListsTheOwnersOnceAPeriod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		url, listings := memURL(), 0
+		openStore(t, raw.Options{Bucket: openBucket(t, url), Codec: "null"}).begin(0)
+		idle := openStore(t, raw.Options{Codec: "null", Fold: 30 * time.Second, Bucket: interruptedBucket{openBucket(t, url), func(op, key string) {
+			if op == "list" && strings.HasSuffix(key, "/owners/") {
+				listings++
+			}
+		}}})
+		listings = 0
+		for range 90 {
+			if err := idle.Fold(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Second)
+		}
+		if listings != 3 {
+			t.Errorf("the owner table was listed %d times in three periods", listings)
+		}
+	})
 }
 
 // An erasure waits for a suspended process only until its log has expired.

@@ -82,7 +82,11 @@ func (s *Store) Fold(ctx context.Context) error {
 	// A new process owns nothing in its first round. If it waited for the next one, frequent restarts would prevent all cleaning.
 	table, _ := m.owners.known()
 	becameCleaner := m.leftCleaning && m.cleans(table)
-	if now.Sub(m.cleaned) < s.opt.Fold/24 && !becameCleaner {
+	pause := s.opt.Fold / 24
+	if m.leftCleaning { // a round would only read the owner table, which all nodes need not do every second
+		pause = max(pause, min(s.opt.Fold, time.Minute))
+	}
+	if now.Sub(m.cleaned) < pause && !becameCleaner {
 		return err
 	}
 	return errors.Join(err, s.cleanLogs(ctx, m, now, m.allLogs))
