@@ -14,7 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/notice"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/pipeline/forget"
+	"github.com/stream-arrow/twgd/pipeline/internal/rowstate"
 	"github.com/stream-arrow/twgd/pipeline/internal/unresolved"
 	"github.com/stream-arrow/twgd/pipeline/quarantine"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
@@ -357,7 +357,7 @@ func (r *rejectLog) noteRepairs(ctx context.Context, sink string, of sinks.Sink,
 	if len(rejected) == 0 {
 		return 0, r.loadRepairs(ctx)
 	}
-	erasures, err := forget.List(ctx, r.repairs.Bucket, r.repairs.Stream)
+	erasures, err := rowstate.LoadErasures(ctx, r.repairs.Bucket, r.repairs.Stream)
 	if err != nil {
 		return 0, err
 	}
@@ -365,7 +365,7 @@ func (r *rejectLog) noteRepairs(ctx context.Context, sink string, of sinks.Sink,
 		if len(rejected[p]) == 0 {
 			continue
 		}
-		erased, err := forget.ErasedIn(ctx, r.repairs.Bucket, r.repairs.Stream, erasures, p)
+		erased, err := erasures.In(ctx, p)
 		if err != nil {
 			return total, fmt.Errorf("%v: %w", p, err)
 		}

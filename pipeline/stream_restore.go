@@ -6,9 +6,9 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/intake"
 	"github.com/stream-arrow/twgd/pipeline/internal/restore"
+	"github.com/stream-arrow/twgd/pipeline/internal/rowstate"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/sinks/fileranges"
 	"github.com/stream-arrow/twgd/sinks/raw"
@@ -81,13 +81,13 @@ func (s *Config) checkErasedEnds(ctx context.Context, bucket objstore.Bucket, st
 	if _, ok := s.Source.Options.(sources.Rereadable); !ok || s.Sole() {
 		return nil
 	}
-	requests, _ := forget.List(ctx, bucket, s.Name) // an unreadable request or chain is reported elsewhere, and does not stop the stream
-	if len(requests) == 0 {
+	erasures, _ := rowstate.LoadErasures(ctx, bucket, s.Name) // an unreadable request or chain is reported elsewhere, and does not stop the stream
+	if len(erasures.Requests) == 0 {
 		return nil
 	}
 	chains, _ := store.Partitions(ctx)
 	for _, p := range chains {
-		erased, _ := forget.ErasedIn(ctx, bucket, s.Name, requests, p)
+		erased, _ := erasures.In(ctx, p)
 		if head, err := store.Head(ctx, p); err == nil && head.Next < erased.End() {
 			return fmt.Errorf("stream %s %w to start: raw has lost the end of %v, and reading it again would bring back erased records; `twgd apply` restores the others", s.DisplayName(), ErrRefused, p)
 		}

@@ -22,6 +22,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/tabledef"
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/proof"
+	"github.com/stream-arrow/twgd/pipeline/internal/rowstate"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/sinks"
@@ -132,7 +133,7 @@ type auditor struct {
 
 	first       *firstLook         // nil unless this is the second look
 	checkpoints []proof.Checkpoint // in the order of Sinks
-	erasures    []forget.Request   // with their totals so far
+	erasures    rowstate.Erasures  // with their totals so far
 
 	rejects  bool // the reject log has entries
 	compared bool // compareValues has ended
@@ -318,21 +319,21 @@ func (a *auditor) partition(p record.Partition) *PartitionFacts {
 
 // readForgotten notes which records were removed on request: raw has their offsets without them.
 func (a *auditor) readForgotten(ctx context.Context) {
-	requests, err := forget.List(ctx, a.Bucket, a.Stream)
+	erasures, err := rowstate.LoadErasures(ctx, a.Bucket, a.Stream)
+	a.erasures = erasures
 	var partitions []record.Partition
 	for _, f := range a.facts.Partitions {
 		partitions = append(partitions, f.Partition)
 	}
-	for _, r := range requests {
+	for i, r := range erasures.Requests {
 		sum, steps, rerr := r.Status(ctx, a.Bucket, a.Stream, partitions)
 		err = errors.Join(err, rerr)
-		r.Totals = sum
-		a.erasures = append(a.erasures, r)
+		erasures.Requests[i].Totals = sum
 		waits := r.Ended.IsZero() && len(steps[forget.Sinks])+len(steps[forget.Done]) < len(partitions)
 		a.facts.Forgotten = append(a.facts.Forgotten, Forgotten{At: r.Created, Reason: r.Reason, Records: sum.Records, Rows: sum.AllRows(), Waits: waits, Incomplete: sum.Incomplete()})
 	}
 	for _, s := range a.Sinks {
-		if text := forget.UntracedWarning(requests, a.Replaced[s.Name]); text != "" {
+		if text := forget.UntracedWarning(erasures.Requests, a.Replaced[s.Name]); text != "" {
 			a.facts.untraced = append(a.facts.untraced, "sink "+s.Name+": "+text)
 		}
 	}
@@ -528,7 +529,7 @@ func (a *auditor) readTrail(ctx context.Context) {
 		at[f.Partition] = f
 		for n := range f.Sinks {
 			h := &f.Sinks[n]
-			h.Trail = map[string]record.SpanSet{deleted: record.NewSpanSet(h.Coverage.Missing(h.Deleted)...)}
+			h.Trail = rowstate.Excused{rowstate.Deleted: record.NewSpanSet(h.Coverage.Missing(h.Deleted)...)}
 		}
 	}
 	a.trailFault(a.trail.Load(ctx))
@@ -546,9 +547,7 @@ func (a *auditor) readTrail(ctx context.Context) {
 // misses adds what the reject log names.
 func (h *Holding) misses(spans map[string]record.SpanSet) {
 	for reason, set := range spans {
-		both := h.Trail[reason]
-		both.Union(set)
-		h.Trail[reason] = both
+		h.excused().Add(reason, set)
 	}
 }
 

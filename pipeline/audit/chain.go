@@ -192,9 +192,7 @@ func (r *reading) take(ctx context.Context, b *record.Batch) error {
 func (a *auditor) young(ctx context.Context, f *PartitionFacts, h *Holding, deadline time.Duration) error {
 	c := f.Chain
 	have := h.Coverage.Clone()
-	for _, set := range h.Trail {
-		have.Union(set)
-	}
+	have.Union(h.excused().All())
 	missing := have.Missing(record.Span{From: c.Genesis, To: c.Next})
 	if len(missing) == 0 || len(c.Damage) > 0 {
 		return nil

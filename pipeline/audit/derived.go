@@ -8,6 +8,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/compare"
+	"github.com/stream-arrow/twgd/pipeline/internal/rowstate"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/pipeline/tables"
@@ -214,7 +215,7 @@ func (a *auditor) addEmpty(ctx context.Context, f *PartitionFacts, i int) error 
 	}
 	spans, err := a.Sinks[i].Table.Tap.Empty(ctx, f.Partition)
 	h := &f.Sinks[i]
-	h.Coverage.Union(h.Noted.Intersection(record.NewSpanSet(spans...)).Difference(h.Trail[restored]))
+	h.Coverage.Union(h.Noted.Intersection(record.NewSpanSet(spans...)).Difference(h.Trail[rowstate.Restored]))
 	return err
 }
 

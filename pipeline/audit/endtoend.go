@@ -14,7 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/origin"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/sourcetable"
-	"github.com/stream-arrow/twgd/pipeline/forget"
+	"github.com/stream-arrow/twgd/pipeline/internal/rowstate"
 	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/sources"
 )
@@ -113,7 +113,7 @@ func (a *auditor) reporting(read origin.Read, what string) origin.Read {
 }
 
 func (a *auditor) compareOffsets(ctx context.Context, s *sourceFacts) {
-	requests, _ := forget.List(ctx, a.Bucket, a.Stream) // readForgotten reports the error
+	erasures, _ := rowstate.LoadErasures(ctx, a.Bucket, a.Stream) // readForgotten reports the error
 	c := origin.ByOffset{Raw: a.Raw.Read, Source: a.reporting(a.Source.Read, "comparing the source with raw")}
 	for _, f := range a.chains() {
 		if f.Log == nil {
@@ -134,7 +134,7 @@ func (a *auditor) compareOffsets(ctx context.Context, s *sourceFacts) {
 		left := subtract(both, chosen)
 		s.sampled = s.sampled || left.Len() > 0
 		scope := sourceScope{name: f.Partition.String()}
-		erased, err := forget.ErasedIn(ctx, a.Bucket, a.Stream, requests, f.Partition)
+		erased, err := erasures.In(ctx, f.Partition)
 		for _, span := range subtract(both, left).Spans() {
 			if err == nil {
 				err = c.Compare(ctx, f.Partition, span, erased, &scope.Result)
@@ -155,10 +155,10 @@ func (a *auditor) chains() []PartitionFacts {
 func (a *auditor) compareContents(ctx context.Context, s *sourceFacts) (err error) {
 	scope, schemas := sourceScope{name: "the source"}, schema.NewEmbedded(a.Bucket, a.Stream)
 	options := origin.MatchOptions{Schemas: schemas, Horizons: map[record.Partition]time.Time{}}
-	requests, _ := forget.List(ctx, a.Bucket, a.Stream) // readForgotten reports the error
+	erasures, _ := rowstate.LoadErasures(ctx, a.Bucket, a.Stream) // readForgotten reports the error
 	var chains, offsets int64
 	for _, f := range a.chains() {
-		erased, err := forget.ErasedIn(ctx, a.Bucket, a.Stream, requests, f.Partition)
+		erased, err := erasures.In(ctx, f.Partition)
 		if err != nil {
 			return err
 		}

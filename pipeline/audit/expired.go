@@ -70,10 +70,7 @@ func (a *auditor) compareCounts(ctx context.Context, f *PartitionFacts, i int, c
 	if err != nil && !a.facts.hasTwin(f.Partition.Topic, f.Partition.Number) {
 		h.expired.err = err
 	}
-	var excused record.SpanSet
-	for _, set := range h.Trail {
-		excused.Union(set)
-	}
+	excused := h.excused().All()
 	var short []shortfall
 	for _, c := range counts {
 		needed, covered := c.Rows[s.Name], h.Coverage.Within(c.Span).Len()

@@ -45,7 +45,7 @@ func (a *auditor) explain(ctx context.Context, f *PartitionFacts, i int, all []s
 	}
 	sink := a.Sinks[i]
 	var exact, rough []removal
-	for _, r := range a.erasures {
+	for _, r := range a.erasures.Requests {
 		if r.Totals.Rows[sink.Name] == 0 && len(r.Totals.Others) == 0 {
 			continue
 		}

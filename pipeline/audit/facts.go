@@ -33,6 +33,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/internal/earlier"
 	"github.com/stream-arrow/twgd/pipeline/internal/proof"
 	"github.com/stream-arrow/twgd/pipeline/internal/restore"
+	"github.com/stream-arrow/twgd/pipeline/internal/rowstate"
 	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sources"
 )
@@ -187,9 +188,12 @@ type Holding struct {
 	expired       expiredFacts
 }
 
+// excused returns Trail itself, so changes to the result apply to h.
+func (h *Holding) excused() rowstate.Excused { return h.Trail }
+
 // expected returns the offsets of raw whose rows should not have been deleted.
 func (h *Holding) expected(c *Chain) record.Span {
-	return record.Span{From: max(c.Genesis, h.Deleted.To), To: c.Next}
+	return rowstate.Retained(record.Span{From: c.Genesis, To: c.Next}, h.Deleted.To)
 }
 
 // adopt takes over the comparison of the first look.

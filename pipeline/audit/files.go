@@ -54,9 +54,6 @@ func (a *auditor) readDeleted(ctx context.Context, i int, f *PartitionFacts) {
 	}
 }
 
-// deleted is the reason of records whose files a sink has deleted because of their age.
-const deleted = "deleted"
-
 // readOn is how many offsets are read between two places rather than asked for anew.
 const readOn = 10_000
 
@@ -64,9 +61,7 @@ const readOn = 10_000
 // there were no rows: markers of transactions, compacted records, and records that were left out.
 func (a *auditor) findWithoutRows(ctx context.Context, f *PartitionFacts, h *Holding) error {
 	there := h.Coverage.Clone()
-	for _, set := range h.Trail {
-		there.Union(set)
-	}
+	there.Union(h.excused().All())
 	var lacking []record.Span
 	for _, s := range h.Noted.Within(record.Span{From: f.Chain.Genesis, To: f.Chain.Next}).Spans() {
 		lacking = append(lacking, there.Missing(s)...)

@@ -11,6 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/proof"
+	"github.com/stream-arrow/twgd/pipeline/internal/rowstate"
 )
 
 const (
@@ -28,23 +29,17 @@ func (a *auditor) proofs() proof.Store { return proof.Store{Bucket: a.Bucket, St
 func (a *auditor) loadCheckpoints(ctx context.Context) {
 	for _, s := range a.Sinks {
 		c, _ := a.proofs().Load(ctx, s.Name) // without it, nothing counts as verified
-		var unseen []forget.Request
-		for _, e := range a.erasures {
-			if slices.Contains(c.Erasures, e.ID) {
-				continue
-			}
-			unseen = append(unseen, e)
-			if !e.Ended.IsZero() {
-				c.Erasures = append(c.Erasures, e.ID)
-			}
+		unseen := a.erasures.Where(func(r forget.Request) bool { return !slices.Contains(c.Erasures, r.ID) })
+		for _, r := range unseen.Ended().Requests {
+			c.Erasures = append(c.Erasures, r.ID)
 		}
 		if c.Settings != s.Settings {
 			for _, f := range a.chains() {
 				c.Invalidate(f.Partition, record.NewSpanSet(record.Span{To: Never}))
 			}
-		} else if len(c.Partitions) > 0 && len(unseen) > 0 {
+		} else if len(c.Partitions) > 0 && len(unseen.Requests) > 0 {
 			_ = guard.Metered(ctx, guard.Requests, a.chains(), func(ctx context.Context, f PartitionFacts) (record.SpanSet, error) {
-				return a.erasedBlocks(ctx, unseen, f.Partition), nil
+				return erasedBlocks(ctx, unseen, f.Partition), nil
 			}, func(f PartitionFacts, erased record.SpanSet) error {
 				c.Invalidate(f.Partition, erased)
 				return nil
@@ -55,8 +50,9 @@ func (a *auditor) loadCheckpoints(ctx context.Context) {
 	}
 }
 
-func (a *auditor) erasedBlocks(ctx context.Context, requests []forget.Request, p record.Partition) record.SpanSet {
-	erased, err := forget.ErasedIn(ctx, a.Bucket, a.Stream, requests, p)
+// erasedBlocks returns the blocks of offsets that the erasures have changed, or all offsets if that is unknown.
+func erasedBlocks(ctx context.Context, erasures rowstate.Erasures, p record.Partition) record.SpanSet {
+	erased, err := erasures.In(ctx, p)
 	if err != nil {
 		erased.Below = Never
 	}

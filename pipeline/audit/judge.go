@@ -9,6 +9,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/internal/rowstate"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 )
 
@@ -318,7 +319,7 @@ func (j *judge) sink(f *PartitionFacts, s SinkFacts, h *Holding, within record.S
 		j.note("sink %s: rejected records of %v may have been written since; cannot check: %s", s.Name, p, h.RepairsUnknown)
 	}
 	if named := min(f.Dropped, within.Len()); named > 0 { // duplicates are part of the coverage, so they are only counted here
-		out.LeftOut[duplicate] += named
+		out.LeftOut[rowstate.Duplicate] += named
 		out.Covered = max(0, out.Covered-named)
 	}
 	rest.Union(j.waiting(p, s, h.waited.Within(within).Difference(rest), &out))
@@ -379,15 +380,12 @@ func (j *judge) rejected() {
 // Rejected returns how many records the sink has refused.
 func (s *SinkReport) Rejected() (n int64) {
 	for reason, count := range s.LeftOut {
-		if isReject(reason) {
+		if rowstate.IsReject(reason) {
 			n += count
 		}
 	}
 	return n
 }
-
-// duplicate is the reason of records that repeat others. It is the stream's, not the sink's.
-const duplicate = "duplicate"
 
 // waiting reports the records that a constraint keeps out of the sink, however young they are, and returns them.
 func (j *judge) waiting(p record.Partition, s SinkFacts, offsets record.SpanSet, out *SinkReport) record.SpanSet {

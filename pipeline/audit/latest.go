@@ -17,6 +17,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/fold"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/spool"
 	"github.com/stream-arrow/twgd/pipeline/internal/proof"
+	"github.com/stream-arrow/twgd/pipeline/internal/rowstate"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -242,7 +243,7 @@ func (p *latestPartition) fold(ctx context.Context, rejected record.SpanSet) err
 	if err != nil {
 		return err
 	}
-	covered = covered.Difference(p.Sinks[t.sink].Trail[restored])
+	covered = covered.Difference(p.Sinks[t.sink].Trail[rowstate.Restored])
 	first := t.firstRetained(ctx, p.PartitionFacts, t.sink)
 	p.covered, p.values.expired = covered.Within(record.Span{From: max(first, p.from), To: Never}), covered.Within(record.Span{To: first}).Len()
 	if t.window != nil {

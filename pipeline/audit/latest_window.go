@@ -14,6 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/compare"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/fold"
+	"github.com/stream-arrow/twgd/pipeline/internal/rowstate"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -108,7 +109,7 @@ func (w *replicaWindow) addOtherRows(ctx context.Context) error {
 func (w *replicaWindow) addRow(n int, row sinks.StoredRow) error {
 	t := w.table
 	p := t.partitions[n]
-	if p.Sinks[t.sink].Trail[restored].Overlaps(only(row.Offset)) { // see findOrphanedKeys
+	if p.Sinks[t.sink].Trail[rowstate.Restored].Overlaps(only(row.Offset)) { // see findOrphanedKeys
 		return nil
 	}
 	key := compare.RowKey(row, t.keying)

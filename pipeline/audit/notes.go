@@ -235,9 +235,7 @@ func (a *auditor) counters(ctx context.Context, f *PartitionFacts) []*counter {
 	for i := range out {
 		h := &f.Sinks[i]
 		out[i] = &counter{window: a.Window, spans: h.Coverage.Within(h.expected(f.Chain)).Spans(), windows: map[place]*Rows{}}
-		for _, set := range h.Trail {
-			out[i].rejected.Union(set)
-		}
+		out[i].rejected = h.excused().All()
 		out[i].table, out[i].err = a.derivation(ctx, f.Partition, i)
 	}
 	return out

@@ -8,7 +8,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/tablecopy"
 	"github.com/stream-arrow/twgd/pipeline/forget"
-	"github.com/stream-arrow/twgd/pipeline/internal/replaced"
+	"github.com/stream-arrow/twgd/pipeline/internal/rowstate"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/sinks"
@@ -21,11 +21,11 @@ const spansPerCount = 1000
 // so only the sink knows that a later attempt succeeded. If it cannot be read back, its acknowledgements count.
 func (a *auditor) findRepaired(ctx context.Context, f *PartitionFacts, i int) {
 	h := &f.Sinks[i]
-	if h.rejected().Len() > 0 && !a.facts.inNode { // it reads all requests, which is too much for a background audit
-		h.noteErased(forget.ErasedIn(ctx, a.Bucket, a.Stream, a.erasures, f.Partition))
+	if h.excused().Rejected().Len() > 0 && !a.facts.inNode { // it reads all requests, which is too much for a background audit
+		h.noteErased(a.erasures.In(ctx, f.Partition))
 	}
 	defer a.findDismissed(ctx, f, i) // last, because a rewrite may have given them rows
-	rejected := h.rejected()
+	rejected := h.excused().Rejected()
 	if a.sinkFacts(i).hidesRows() && rejected.Len() > 0 {
 		h.noteRepaired(rejects.Repairs{Bucket: a.Bucket, Stream: a.Stream}.Offsets(ctx, a.Sinks[i].Name, f.Partition))
 	}
@@ -43,12 +43,10 @@ func (a *auditor) findRepaired(ctx context.Context, f *PartitionFacts, i int) {
 	h.noteRepaired(a.appliedSweeps(ctx, f.Partition, i, subtract(rejected, repaired)))
 }
 
-// dismissed is the reason of rejected records that an operator has reviewed. They are no longer rejects.
-const dismissed = "dismissed"
-
+// findDismissed stops counting the rejects that an operator has dismissed.
 func (a *auditor) findDismissed(ctx context.Context, f *PartitionFacts, i int) {
 	h := &f.Sinks[i]
-	if h.rejected().Len() == 0 {
+	if h.excused().Rejected().Len() == 0 {
 		return
 	}
 	_, offsets, err := rejects.Repairs{Bucket: a.Bucket, Stream: a.Stream}.Closed(ctx, a.Sinks[i].Name, f.Partition)
@@ -56,15 +54,15 @@ func (a *auditor) findDismissed(ctx context.Context, f *PartitionFacts, i int) {
 		h.RepairsUnknown = reason(err)
 		return
 	}
-	offsets = intersect(h.rejected(), offsets)
-	h.closeRejects(offsets)
-	h.misses(map[string]record.SpanSet{dismissed: offsets})
+	offsets = intersect(h.excused().Rejected(), offsets)
+	h.excused().CloseRejects(offsets)
+	h.excused().Add(rowstate.Dismissed, offsets)
 }
 
 // ignoredRecords returns those that must have no effect on a replica: the earlier records of erased keys, and dismissed rejects.
 func (t *latestTable) ignoredRecords(ctx context.Context, p record.Partition, rejected record.SpanSet) (record.SpanSet, error) {
 	s := &t.Sinks[t.sink]
-	ignored, err := (&replaced.Store{Bucket: t.Bucket, Stream: t.Stream}).Offsets(ctx, p, t.Replaced[s.Name])
+	ignored, err := t.erasures.Replaced(ctx, p, t.Replaced[s.Name])
 	if err != nil || rejected.Len() == 0 {
 		return ignored, err
 	}
@@ -89,48 +87,23 @@ func (a *auditor) appliedSweeps(ctx context.Context, p record.Partition, i int, 
 	return a.derivedWhere(ctx, p, i, intersect(rejected, rebuilt), func(d lane.Derived) bool { return tablecopy.IsSweep(d.Record) })
 }
 
-// rejected returns the offsets that still count as rejected.
-func (h *Holding) rejected() (all record.SpanSet) {
-	for why, set := range h.Trail {
-		if isReject(why) {
-			all.Union(set)
-		}
-	}
-	return all
-}
-
-// forgotten is the reason of rejected records that were erased later. They are no longer rejects.
-const forgotten = "erased"
-
+// noteErased stops counting the rejects whose records were erased.
 func (h *Holding) noteErased(erased forget.Erased, err error) {
 	if err != nil {
 		h.RepairsUnknown = reason(err)
 		return
 	}
-	gone := intersect(h.rejected(), erased.Offsets)
-	h.closeRejects(gone)
-	h.misses(map[string]record.SpanSet{forgotten: gone})
+	gone := intersect(h.excused().Rejected(), erased.Offsets)
+	h.excused().CloseRejects(gone)
+	h.excused().Add(rowstate.Erased, gone)
 }
 
 func (h *Holding) noteRepaired(repaired record.SpanSet, err error) {
 	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		h.RepairsUnknown = reason(err)
 	}
-	h.Repaired.Union(subtract(repaired, h.Trail[forgotten]))
-	h.closeRejects(repaired)
-}
-
-func (h *Holding) closeRejects(offsets record.SpanSet) {
-	for why, set := range h.Trail {
-		if isReject(why) {
-			h.Trail[why] = subtract(set, offsets)
-		}
-	}
-}
-
-// isReject reports whether records that are left out for this reason were rejected.
-func isReject(reason string) bool {
-	return reason != duplicate && reason != deleted && reason != forgotten && reason != dismissed && reason != restored && reason != rejects.Expired && reason != rejects.Gap
+	h.Repaired.Union(subtract(repaired, h.Trail[rowstate.Erased]))
+	h.excused().CloseRejects(repaired)
 }
 
 // answers reports whether the sink can be asked for its coverage, and readable whether for its rows too.

@@ -12,11 +12,9 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/compare"
 	"github.com/stream-arrow/twgd/pipeline/internal/restore"
+	"github.com/stream-arrow/twgd/pipeline/internal/rowstate"
 	"github.com/stream-arrow/twgd/sinks"
 )
-
-// restored is the reason of offsets at which a sink's rows do not come from raw, because raw was restored.
-const restored = "restored"
 
 // readRestores reads what restores have left, and excludes those offsets from all comparisons.
 func (a *auditor) readRestores(ctx context.Context) error {
@@ -46,7 +44,7 @@ func (a *auditor) readRestores(ctx context.Context) error {
 			unrelated := f.restore.Unrelated(s.Name)
 			unrelated.Union(h.unchecked)
 			if unrelated.Len() > 0 {
-				h.Trail[restored], h.Coverage = unrelated, h.Coverage.Difference(unrelated)
+				h.Trail[rowstate.Restored], h.Coverage = unrelated, h.Coverage.Difference(unrelated)
 			}
 		}
 	}
@@ -83,7 +81,7 @@ func (r withoutCopies) Read(ctx context.Context, p record.Partition, s record.Sp
 func (t *latestTable) findOrphanedKeys(ctx context.Context) error {
 	wanted := map[record.Partition]record.SpanSet{}
 	for _, p := range t.partitions {
-		if set := p.Sinks[t.sink].Trail[restored]; set.Len() > 0 {
+		if set := p.Sinks[t.sink].Trail[rowstate.Restored]; set.Len() > 0 {
 			wanted[p.Partition] = set
 		}
 	}

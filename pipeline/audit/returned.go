@@ -10,7 +10,6 @@ import (
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/termtext"
-	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -21,11 +20,11 @@ const mostReturned = 200
 
 // findReturned reads the rows at the erased offsets of a partition that are older than raw.
 func (a *auditor) findReturned(ctx context.Context, f *PartitionFacts) {
-	ended := slices.DeleteFunc(slices.Clone(a.erasures), func(r forget.Request) bool { return r.Ended.IsZero() })
-	if !a.readsAll() || len(ended) == 0 {
+	ended := a.erasures.Ended()
+	if !a.readsAll() || len(ended.Requests) == 0 {
 		return
 	}
-	erased, err := forget.ErasedIn(ctx, a.Bucket, a.Stream, ended, f.Partition)
+	erased, err := ended.In(ctx, f.Partition)
 	// Below that end, a restore of raw may have given an offset to another record.
 	expired := record.Span{From: f.restore.OrphanedEnd(), To: f.Chain.Genesis}
 	for i, s := range a.Sinks {

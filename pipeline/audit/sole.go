@@ -96,9 +96,7 @@ func soleChain(c Chain, log *record.Span, h *Holding, files bool) Chain {
 	if files { // a range without a file may have had no rows, which only the source could show
 		has = written
 	}
-	for _, set := range h.Trail {
-		has.Union(set)
-	}
+	has.Union(h.excused().All())
 	for _, s := range has.Missing(record.Span{From: first, To: c.Genesis}) {
 		c.Gaps = append(c.Gaps, Gap{s, "the sink lacks them, and the source has deleted them"})
 	}

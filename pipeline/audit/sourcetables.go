@@ -15,6 +15,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/compare"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/sourcetable"
 	"github.com/stream-arrow/twgd/pipeline/forget"
+	"github.com/stream-arrow/twgd/pipeline/internal/rowstate"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sources"
 )
@@ -47,11 +48,11 @@ func (a *auditor) compareTables(ctx context.Context, s *sourceFacts, source sour
 	o := sourcetable.Options{Source: source, Store: a.Source.Store, Raw: withoutCopies{a.Raw}, Progress: a.Progress,
 		Comparer: compare.New(a.Decode.ForReplica(nil).Following(a.definitions), a.HideValues), Definitions: a.definitions,
 		Erased: func(p record.Partition) (forget.Erased, error) {
-			requests, err := forget.List(ctx, a.Bucket, a.Stream)
+			erasures, err := rowstate.LoadErasures(ctx, a.Bucket, a.Stream)
 			if err != nil {
 				return forget.Erased{}, err
 			}
-			return forget.ErasedIn(ctx, a.Bucket, a.Stream, requests, p)
+			return erasures.In(ctx, p)
 		}}
 	for i, sink := range a.Sinks {
 		if sinks.KeepsLatest(sink.Sink) && sink.Table == nil && a.facts.Sinks[i].readable() && !a.facts.Sinks[i].lacksTable {

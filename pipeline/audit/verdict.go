@@ -79,10 +79,9 @@ func (j *judge) addOffsets(v *SinkVerdict, f *PartitionFacts, h *Holding, counte
 	if j.facts.incremental { // no later audit will compare the older ones either
 		expected.From = max(expected.From, f.since)
 	}
-	written, due := h.Noted.Clone(), record.NewSpanSet(expected)
-	for _, set := range h.Trail {
-		written, due = written.Difference(set), due.Difference(set)
-	}
+	excused := h.excused().All()
+	due := record.NewSpanSet(expected).Difference(excused)
+	written := h.Noted.Difference(excused)
 	written.Union(h.Coverage)
 	written = written.Within(expected)
 	o := j.report.outcomes[sinkPartition{v.Name, f.Partition}]

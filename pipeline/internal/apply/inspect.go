@@ -16,8 +16,8 @@ import (
 	"github.com/stream-arrow/twgd/internal/period"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
-	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
+	"github.com/stream-arrow/twgd/pipeline/internal/rowstate"
 	"github.com/stream-arrow/twgd/pipeline/internal/sinknotes"
 	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sinks"
@@ -58,7 +58,7 @@ type rebuilder struct {
 	period     period.Range
 	partitions []record.Partition // of all topics, or in a group those of its tables
 	suspect    rebuild.Offsets    // with Request.Narrow, the spans of the request
-	erasures   []forget.Request   // before raw was first read
+	erasures   rowstate.Erasures  // before raw was first read
 	derived    Tables
 	job        *rebuild.Job
 	groups     []group // the jobs that the sink needs; set by inspect
@@ -143,7 +143,7 @@ func (r *rebuilder) newJob(ctx context.Context, partitions []record.Partition, r
 		j.Converts = j.Converts && !slices.ContainsFunc(q.Retyped, j.Table.ComputesWith)
 	}
 	if q.Token != "" {
-		j.Token = fmt.Sprintf("%.16x", sha256.Sum256(fmt.Appendln(nil, q.Token, q.Topic, len(r.erasures), j.Table.Plan())))
+		j.Token = fmt.Sprintf("%.16x", sha256.Sum256(fmt.Appendln(nil, q.Token, q.Topic, len(r.erasures.Requests), j.Table.Plan())))
 	}
 	r.job = j
 	return nil
@@ -230,7 +230,7 @@ func (r *rebuilder) inspectJob(ctx context.Context) (found rebuild.Inspection, e
 
 // erasedOffsets is the value of ability.Goal.Erased.
 func (r *rebuilder) erasedOffsets(ctx context.Context, p record.Partition) (record.SpanSet, error) {
-	erased, err := forget.ErasedIn(ctx, r.Bucket, r.Config.Name, r.erasures, p)
+	erased, err := r.erasures.In(ctx, p)
 	return erased.Offsets, err
 }
 

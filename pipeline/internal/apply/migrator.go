@@ -93,7 +93,7 @@ func (m *migrator) read(ctx context.Context) (err error) {
 	if err := j.Values.Definitions().Refresh(ctx, 0); err != nil {
 		return err
 	}
-	j.Token = fmt.Sprint("migration ", len(m.erasures), " ", j.Table.Plan(), " ", m.Config.Settings(m.derived)[m.sink.Name].Digest())
+	j.Token = fmt.Sprint("migration ", len(m.erasures.Requests), " ", j.Table.Plan(), " ", m.Config.Settings(m.derived)[m.sink.Name].Digest())
 	for _, p := range m.partitions {
 		t := &migratedTopic{Table: j.Values.Definitions().Of(p.Topic)}
 		if t.Table == nil {

@@ -43,7 +43,7 @@ func (r *rebuilder) run(ctx context.Context, found rebuild.Inspection) (err erro
 	defer func() { err = errors.Join(r.opt.yielded(err), lease.Release(ctx)) }()
 	if now, err := rebuild.ErasuresBeside(ctx, r.Bucket, r.Config.Name, r.partitions); err != nil {
 		return err
-	} else if len(now) != len(r.erasures) { // the reader's caches may hold erased records
+	} else if len(now.Requests) != len(r.erasures.Requests) { // the reader's caches may hold erased records
 		return permit.ErrForgetting
 	}
 	if err := r.noteRewrite(ctx, true); err != nil {

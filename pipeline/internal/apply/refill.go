@@ -17,6 +17,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/relay"
+	"github.com/stream-arrow/twgd/pipeline/internal/rowstate"
 	"github.com/stream-arrow/twgd/sinks/fileranges"
 	"github.com/stream-arrow/twgd/sinks/raw"
 	"github.com/stream-arrow/twgd/sources"
@@ -50,7 +51,7 @@ func (s *Reader) refillSteps(ctx context.Context, o *change.Options) (steps []ch
 	if err != nil {
 		return nil, err
 	}
-	requests, err := forget.List(ctx, s.Bucket, s.Config.Name)
+	erasures, err := rowstate.LoadErasures(ctx, s.Bucket, s.Config.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +61,7 @@ func (s *Reader) refillSteps(ctx context.Context, o *change.Options) (steps []ch
 	}
 	suspects, err := guard.Collect(ctx, guard.Requests, chains, func(ctx context.Context, p record.Partition) (suspect, error) {
 		r := &refill{Reader: s, source: source, chain: p}
-		reached, short, err := r.compareEnd(ctx, requests)
+		reached, short, err := r.compareEnd(ctx, erasures)
 		if err != nil {
 			return suspect{}, fmt.Errorf("examining %v in raw: %w", p, err)
 		}
@@ -91,8 +92,8 @@ func (r *refill) concerns(f change.Finding) bool {
 }
 
 // compareEnd returns an offset that the chain has had, and whether its end is corrupt or before that.
-func (r *refill) compareEnd(ctx context.Context, requests []forget.Request) (reached int64, short bool, err error) {
-	if r.erased, err = forget.ErasedIn(ctx, r.Bucket, r.Config.Name, requests, r.chain); err != nil {
+func (r *refill) compareEnd(ctx context.Context, erasures rowstate.Erasures) (reached int64, short bool, err error) {
+	if r.erased, err = erasures.In(ctx, r.chain); err != nil {
 		return 0, false, err
 	}
 	reached = r.reached(ctx) // before the head, which a running node advances
@@ -163,10 +164,10 @@ func (r *refill) step(o *change.Options) change.Step {
 
 func (r *refill) run(ctx context.Context, o *change.Options) (string, error) {
 	err := r.withWritableRaw(ctx, o, func(store *raw.Store) error {
-		requests, err := forget.List(ctx, r.Bucket, r.Config.Name)
+		erasures, err := rowstate.LoadErasures(ctx, r.Bucket, r.Config.Name)
 		var reached int64
 		if err == nil {
-			reached, _, err = r.compareEnd(ctx, requests)
+			reached, _, err = r.compareEnd(ctx, erasures)
 		}
 		if err == nil {
 			err = r.examine(ctx, reached)

@@ -12,7 +12,6 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/permit"
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
 	"github.com/stream-arrow/twgd/pipeline/internal/sinknotes"
 	"github.com/stream-arrow/twgd/pipeline/internal/unresolved"
@@ -38,14 +37,14 @@ func (s *Reader) resolveErased(ctx context.Context, all map[record.Partition]unr
 	if len(open) == 0 {
 		return nil
 	}
-	requests, err := rebuild.Erasures(ctx, s.Bucket, s.Config.Name, open)
+	erasures, err := rebuild.Erasures(ctx, s.Bucket, s.Config.Name, open)
 	if errors.Is(err, permit.ErrForgetting) {
 		return errErasing
 	} else if err != nil {
 		return err
 	}
 	for _, p := range open {
-		erased, err := forget.ErasedIn(ctx, s.Bucket, s.Config.Name, requests, p)
+		erased, err := erasures.In(ctx, p)
 		if err != nil {
 			return err
 		}

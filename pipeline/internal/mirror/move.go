@@ -12,7 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/pipeline/forget"
+	"github.com/stream-arrow/twgd/pipeline/internal/rowstate"
 	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
@@ -111,12 +111,12 @@ func (c Comparer) chains(ctx context.Context) (out []chain, err error) {
 	if err != nil {
 		return nil, err
 	}
-	requests, err := forget.List(ctx, c.Bucket, c.Stream)
+	erasures, err := rowstate.LoadErasures(ctx, c.Bucket, c.Stream)
 	if err != nil {
 		return nil, err
 	}
 	for _, p := range partitions {
-		one, err := c.chain(ctx, p, requests)
+		one, err := c.chain(ctx, p, erasures)
 		if err != nil {
 			return nil, err
 		}
@@ -126,7 +126,7 @@ func (c Comparer) chains(ctx context.Context) (out []chain, err error) {
 	return out, nil
 }
 
-func (c Comparer) chain(ctx context.Context, p record.Partition, requests []forget.Request) (out chain, err error) {
+func (c Comparer) chain(ctx context.Context, p record.Partition, erasures rowstate.Erasures) (out chain, err error) {
 	head, err := c.Raw.Head(ctx, p)
 	if err != nil {
 		return out, err
@@ -135,7 +135,7 @@ func (c Comparer) chain(ctx context.Context, p record.Partition, requests []forg
 	if out.written, _, err = c.Raw.Written(ctx, p, head.Next-1); err != nil {
 		return out, err
 	}
-	erased, err := forget.ErasedIn(ctx, c.Bucket, c.Stream, requests, p)
+	erased, err := erasures.In(ctx, p)
 	if err != nil {
 		return out, err
 	}
@@ -143,7 +143,7 @@ func (c Comparer) chain(ctx context.Context, p record.Partition, requests []forg
 	if end := erased.End(); end > 0 {
 		out.erasedUntil, _, err = c.Raw.Written(ctx, p, max(min(end, head.Next)-1, head.Genesis))
 	}
-	for _, r := range requests {
+	for _, r := range erasures.Requests {
 		if (c.Sole || r.Ended.IsZero()) && r.Created.After(out.erasedUntil) { // its offsets are unknown
 			out.erasedUntil = r.Created
 		}

@@ -10,26 +10,26 @@ import (
 	"github.com/stream-arrow/twgd/internal/permit"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/forget"
-	"github.com/stream-arrow/twgd/pipeline/internal/replaced"
+	"github.com/stream-arrow/twgd/pipeline/internal/rowstate"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
 // Erasures returns the requests to forget records, or permit.ErrForgetting if no node has started on one. A request that
 // has found records may be waiting for a damaged sink, so a rebuild runs, and leaves those records out. The request's
 // last step, which waits for the lease, removes the rows of any that it finds later.
-func Erasures(ctx context.Context, bucket objstore.Bucket, stream string, partitions []record.Partition) ([]forget.Request, error) {
-	all, err := forget.List(ctx, bucket, stream)
+func Erasures(ctx context.Context, bucket objstore.Bucket, stream string, partitions []record.Partition) (rowstate.Erasures, error) {
+	all, err := rowstate.LoadErasures(ctx, bucket, stream)
 	if err != nil {
-		return nil, err
+		return rowstate.Erasures{}, err
 	}
-	for _, q := range all {
+	for _, q := range all.Requests {
 		for i := 0; q.Ended.IsZero() && i < len(partitions); i++ {
 			is, err := forget.ProgressOf(ctx, bucket, stream, q.ID, partitions[i])
 			if err != nil {
-				return nil, err
+				return rowstate.Erasures{}, err
 			}
 			if is.Step == forget.Searching && is.Batches == 0 {
-				return nil, permit.ErrForgetting
+				return rowstate.Erasures{}, permit.ErrForgetting
 			}
 		}
 	}
@@ -39,20 +39,20 @@ func Erasures(ctx context.Context, bucket objstore.Bucket, stream string, partit
 // ErasuresBeside is Erasures for a rebuild that is about to take the lease. While an earlier holder's lease is in
 // effect, no node starts on a request, so the rebuild does not wait for that: the holder may have been killed. The
 // request starts when this rebuild has released the lease.
-func ErasuresBeside(ctx context.Context, bucket objstore.Bucket, stream string, partitions []record.Partition) ([]forget.Request, error) {
+func ErasuresBeside(ctx context.Context, bucket objstore.Bucket, stream string, partitions []record.Partition) (rowstate.Erasures, error) {
 	all, err := Erasures(ctx, bucket, stream, partitions)
 	if !errors.Is(err, permit.ErrForgetting) {
 		return all, err
 	}
 	if held, err := permit.Running(ctx, bucket, stream); err != nil || !held {
-		return nil, cmp.Or(err, permit.ErrForgetting)
+		return rowstate.Erasures{}, cmp.Or(err, permit.ErrForgetting)
 	}
-	return forget.List(ctx, bucket, stream)
+	return rowstate.LoadErasures(ctx, bucket, stream)
 }
 
 // Lease takes the lease that Run needs. A request to forget that is not among j.Erasures ends it.
 func (j *Job) Lease(ctx context.Context, by permit.Operation) (*permit.Lease, error) {
-	return permit.Acquire(ctx, j.Bucket, j.Stream, by, NewErasure(j.Bucket, j.Stream, j.Erasures))
+	return permit.Acquire(ctx, j.Bucket, j.Stream, by, NewErasure(j.Bucket, j.Stream, j.Erasures.Requests))
 }
 
 // NewErasure returns a function that reports whether a request other than the known ones is open.
@@ -65,17 +65,6 @@ func NewErasure(bucket objstore.Bucket, stream string, known []forget.Request) f
 		all, err := forget.List(ctx, bucket, stream)
 		return len(all) > len(known), err
 	}
-}
-
-// erasedOffsets returns the records that must get no row because of an erasure.
-func (j *Job) erasedOffsets(ctx context.Context, p record.Partition) (record.SpanSet, error) {
-	erased, err := forget.ErasedIn(ctx, j.Bucket, j.Stream, j.Erasures, p)
-	if err != nil || len(j.Erasures) == 0 {
-		return erased.Offsets, err
-	}
-	earlier, err := (&replaced.Store{Bucket: j.Bucket, Stream: j.Stream}).Offsets(ctx, p, j.Replaced.In(p.Topic))
-	earlier.Union(erased.Offsets)
-	return earlier, err
 }
 
 // removeErased deletes the rows of erased records, which a restored backup of a table brings back.

@@ -13,7 +13,6 @@ import (
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/pipeline/internal/restore"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -159,18 +158,12 @@ func (j *Job) noted(ctx context.Context, p record.Partition) (record.SpanSet, er
 }
 
 // Reproducible is the value of ability.Goal.InRaw.
-func (j *Job) Reproducible(ctx context.Context, p record.Partition) (set record.SpanSet, err error) {
-	raw, err := j.inRaw(ctx, p)
+func (j *Job) Reproducible(ctx context.Context, p record.Partition) (record.SpanSet, error) {
+	records, err := j.records(ctx, p, j.Expected[p])
 	if err != nil {
-		return set, err
+		return record.SpanSet{}, err
 	}
-	ledger, err := restore.Load(ctx, j.Raw, p)
-	if err != nil {
-		return set, err
-	}
-	set = record.NewSpanSet(raw)
-	doubtful, err := ledger.Doubtful(ctx, j.Bucket, j.Stream, j.Name, set)
-	return set.Difference(ledger.Orphaned(j.Name)).Difference(doubtful), err
+	return records.Reproducible(ctx)
 }
 
 func (j *Job) inspectRows(ctx context.Context, written Offsets, found *Inspection) error {

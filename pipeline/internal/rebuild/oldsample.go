@@ -6,6 +6,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/internal/rowstate"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -14,14 +15,16 @@ func (j *Job) SampleOldRows(ctx context.Context, visit func(record.Partition, si
 	if !j.Supported() || ability.Of(j.Sink).RowReader == nil {
 		return nil
 	}
-	inRaw, err := eachPartition(ctx, guard.Requests, j.Partitions, j.inRaw)
+	records, err := eachPartition(ctx, guard.Requests, j.Partitions, func(ctx context.Context, p record.Partition) (rowstate.Records, error) {
+		return j.records(ctx, p, j.Expected[p])
+	})
 	if err != nil {
 		return err
 	}
 	old := Offsets{}
 	for i, p := range j.Partitions {
-		if inRaw[i].From > 0 {
-			old[p] = sinks.Prefix(inRaw[i].From)
+		if first := records[i].Span.From; first > 0 {
+			old[p] = sinks.Prefix(first)
 		}
 	}
 	if len(old) == 0 {

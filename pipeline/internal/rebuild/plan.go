@@ -11,7 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/pipeline/internal/restore"
+	"github.com/stream-arrow/twgd/pipeline/internal/rowstate"
 	"github.com/stream-arrow/twgd/pipeline/recovery"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -122,10 +122,9 @@ func (j *Job) Coverage(ctx context.Context) (Offsets, error) {
 	return all, err
 }
 
-// inRaw returns the offsets that raw has. It is called after the sink was read, which is never ahead.
-func (j *Job) inRaw(ctx context.Context, p record.Partition) (record.Span, error) {
-	head, err := j.Raw.Head(ctx, p)
-	return record.Span{From: max(head.Genesis, j.Expected[p]), To: head.Next}, err
+// records returns what raw has for the sink, from floor on. It is called after the sink was read, which is never ahead.
+func (j *Job) records(ctx context.Context, p record.Partition, floor int64) (rowstate.Records, error) {
+	return rowstate.Sink{Bucket: j.Bucket, Stream: j.Stream, Name: j.Name}.Records(ctx, j.Raw, p, floor)
 }
 
 // required returns the wanted offsets whose rows must not stay as they are.
@@ -157,16 +156,13 @@ func (j *Job) planFiles(ctx context.Context, sink sinks.FileRewriter, p record.P
 	if out.empty, err = j.Table.Empty(ctx, p); err != nil {
 		return plan{}, err
 	}
-	head, err := j.Raw.Head(ctx, p)
+	records, err := j.records(ctx, p, startOfFile(files, j.Expected[p]))
 	if err != nil {
 		return plan{}, err
 	}
-	raw := record.Span{From: max(head.Genesis, startOfFile(files, j.Expected[p])), To: head.Next}
-	ledger, err := restore.Load(ctx, j.Raw, p)
-	if err != nil {
-		return plan{}, err
-	}
-	out.hidden, out.orphaned = ledger.Hidden(j.Name), ledger.Orphaned(j.Name)
+	raw := records.Span
+	out.hidden = records.Hidden
+	out.orphaned = records.Orphaned
 	wanted, expired := withOverlaps(j.required(p), files), 0
 	out.first = raw.From
 	for _, f := range files {
@@ -263,22 +259,18 @@ func (j *Job) planTable(ctx context.Context, coverage coverageFunc, p record.Par
 	if err != nil {
 		return plan{}, err
 	}
-	raw, err := j.inRaw(ctx, p)
+	records, err := j.records(ctx, p, j.Expected[p])
 	if err != nil {
 		return plan{}, err
 	}
-	ledger, err := restore.Load(ctx, j.Raw, p)
+	fromRaw, err := records.Origins(ctx, covered)
 	if err != nil {
 		return plan{}, err
 	}
-	doubtful, err := ledger.Doubtful(ctx, j.Bucket, j.Stream, j.Name, covered)
-	if err != nil {
-		return plan{}, err
-	}
-	fromRaw := covered.Within(raw).Difference(ledger.Unrelated(j.Name)).Difference(doubtful)
+	raw := records.Span
 	wanted := j.required(p)
-	out := plan{partition: p, first: raw.From, hidden: ledger.Hidden(j.Name), spans: fromRaw.Intersection(wanted).Spans(),
-		inRaw: record.NewSpanSet(raw).Difference(ledger.Orphaned(j.Name)), expired: covered.Difference(fromRaw).Intersection(wanted),
+	out := plan{partition: p, first: raw.From, hidden: records.Hidden, spans: fromRaw.Intersection(wanted).Spans(),
+		inRaw: record.NewSpanSet(raw).Difference(records.Orphaned), expired: covered.Difference(fromRaw).Intersection(wanted),
 		lost: noted.Within(raw).Difference(covered)}
 	if j.Converts && (len(j.Goal.Cleared) == 0 || ability.Of(j.Sink).BulkRewriter == nil) { // the table alters all of its rows
 		out.expired = record.SpanSet{}

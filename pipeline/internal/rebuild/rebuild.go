@@ -20,9 +20,9 @@ import (
 	"github.com/stream-arrow/twgd/internal/permit"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
-	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/misfits"
 	"github.com/stream-arrow/twgd/pipeline/internal/replaced"
+	"github.com/stream-arrow/twgd/pipeline/internal/rowstate"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/pipeline/schema"
@@ -70,7 +70,7 @@ type Job struct {
 	// RejectsRemedy tells the user how to set AllowRejects.
 	RejectsRemedy string
 	Progress      func(done, total int64) // in offsets
-	Erasures      []forget.Request        // the result of ErasuresBeside before raw was first read
+	Erasures      rowstate.Erasures       // the result of ErasuresBeside before raw was first read
 	Replaced      replaced.Names          // for a replica, the lists of package replaced whose records count as erased
 
 	// Problems is set by Run. It has all obstacles, and the first unforeseen problems.
@@ -202,7 +202,7 @@ func (r *run) begin(ctx context.Context, plans []plan) error {
 		if err != nil {
 			return nil, fmt.Errorf("%v: %w", p, err)
 		}
-		erased, err := r.erasedOffsets(ctx, p)
+		erased, err := r.Erasures.Forbidden(ctx, p, r.Replaced.In(p.Topic))
 		if err != nil {
 			return nil, fmt.Errorf("%v: %w", p, err)
 		}

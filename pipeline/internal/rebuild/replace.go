@@ -7,7 +7,6 @@ import (
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/pipeline/internal/restore"
 	"github.com/stream-arrow/twgd/pipeline/recovery"
 )
 
@@ -61,13 +60,13 @@ func (r *run) planStage(ctx context.Context, ofLive, ofStaged coverageFunc, p re
 	if err != nil {
 		return plan{}, err
 	}
-	raw, err := r.inRaw(ctx, p)
+	records, err := r.records(ctx, p, r.Expected[p])
 	if err != nil {
 		return plan{}, err
 	}
-	ledger, err := restore.Load(ctx, r.Raw, p)
+	raw := records.Span
 	lacks := record.NewSpanSet(staged.Missing(raw.Intersect(upTo(written)))...)
-	return plan{partition: p, first: raw.From, hidden: ledger.Hidden(r.Name), fill: lacks, loaded: staged.Within(raw).Len()}, err
+	return plan{partition: p, first: raw.From, hidden: records.Hidden, fill: lacks, loaded: staged.Within(raw).Len()}, nil
 }
 
 // upTo returns all offsets before the end of a set.
