@@ -26,8 +26,23 @@ type erasedOffsets struct {
 
 const erasedVersion = 1
 
-func erasedKey(stream, request string, p record.Partition, n int) string {
-	return fmt.Sprintf("%s/_forget/erased/%s/%s/%d%s", stream, request, p.Path(), n, suffix)
+func erasedKey(stream, request, partition string, n int) string {
+	return fmt.Sprintf("%serased/%s/%s/%d%s", forgetDir(stream), request, partition, n, suffix)
+}
+
+// readErased returns the offsets of a request's first batches in a partition. It leaves out those that were not stored,
+// as by release 0.2.0.
+func readErased(ctx context.Context, read readFunc, stream, request, partition string, batches int) (all []erasedOffsets, _ error) {
+	for n := range batches {
+		var kept erasedOffsets
+		if err := get(ctx, read, erasedKey(stream, request, partition, n+1), &kept); err != nil && !errors.Is(err, objstore.ErrNotFound) {
+			return nil, err
+		}
+		if kept.Version == erasedVersion {
+			all = append(all, kept)
+		}
+	}
+	return all, nil
 }
 
 // ReplicaID identifies a sink's table of a topic, so that a later table is not taken to remember what that one did.
@@ -118,12 +133,13 @@ func ErasedIn(ctx context.Context, bucket objstore.Bucket, stream string, reques
 	out = Erased{InReplica: map[string]record.SpanSet{}, Searched: map[string]record.SpanSet{}, Unlocated: map[string]bool{},
 		Manual: map[string]record.SpanSet{}}
 	for _, r := range requests {
-		progress, err := ProgressOf(ctx, bucket, stream, r.ID, p)
+		read := r.reader(ctx, bucket, stream, p)
+		progress, err := readProgress(ctx, read, stream, r.ID, p.Path())
 		if err != nil {
 			return out, err
 		}
 		if progress.corrupt {
-			stored, err := bucket.List(ctx, path.Dir(erasedKey(stream, r.ID, p, 1))+"/", "", 0)
+			stored, err := bucket.List(ctx, path.Dir(erasedKey(stream, r.ID, p.Path(), 1))+"/", "", 0)
 			if err != nil {
 				return out, err
 			}
@@ -131,20 +147,18 @@ func ErasedIn(ctx context.Context, bucket objstore.Bucket, stream string, reques
 		}
 		out.addSearches(&progress)
 		others := progress.Records
-		for n := range progress.Batches {
-			var kept erasedOffsets
-			if err := get(ctx, bucket, erasedKey(stream, r.ID, p, n+1), &kept); err != nil && !errors.Is(err, objstore.ErrNotFound) {
-				return out, err
-			}
-			if kept.Version == erasedVersion {
-				set := record.NewSpanSet(kept.Offsets...)
-				out.Offsets.Union(set)
-				others -= set.Len()
-				for _, id := range kept.Replicas {
-					received := out.InReplica[id]
-					received.Union(set)
-					out.InReplica[id] = received
-				}
+		batches, err := readErased(ctx, read, stream, r.ID, p.Path(), progress.Batches)
+		if err != nil {
+			return out, err
+		}
+		for _, kept := range batches {
+			set := record.NewSpanSet(kept.Offsets...)
+			out.Offsets.Union(set)
+			others -= set.Len()
+			for _, id := range kept.Replicas {
+				received := out.InReplica[id]
+				received.Union(set)
+				out.InReplica[id] = received
 			}
 		}
 		if others > 0 {

@@ -29,7 +29,7 @@ func (r *Request) Problems(ctx context.Context, bucket objstore.Bucket, stream s
 	entries, err := bucket.List(ctx, problemDir(stream, r.ID), "", sample)
 	for _, e := range entries {
 		var p problem
-		if err := get(ctx, bucket, e.Key, &p); err == nil {
+		if err := get(ctx, bucket.Read, e.Key, &p); err == nil {
 			out = append(out, p.Error)
 		} else if !errors.Is(err, objstore.ErrNotFound) && !isCorrupt(err) {
 			return nil, err

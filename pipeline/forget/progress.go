@@ -212,13 +212,18 @@ func (t *Totals) AddSink(sink string, p record.Partition, got sinks.EraseResult)
 	t.add(more)
 }
 
-func progressKey(stream, request string, p record.Partition) string {
-	return stream + "/_forget/progress/" + request + "/" + p.Path() + suffix
+func progressKey(stream, request, partition string) string {
+	return forgetDir(stream) + "progress/" + request + "/" + partition + suffix
 }
 
 // ProgressOf returns how far a request is in a partition.
 func ProgressOf(ctx context.Context, bucket objstore.Bucket, stream, request string, p record.Partition) (out Progress, err error) {
-	err = get(ctx, bucket, progressKey(stream, request, p), &out)
+	return readProgress(ctx, bucket.Read, stream, request, p.Path())
+}
+
+// readProgress returns the step Searching if the stored object is missing or corrupt.
+func readProgress(ctx context.Context, read readFunc, stream, request, partition string) (out Progress, err error) {
+	err = get(ctx, read, progressKey(stream, request, partition), &out)
 	corrupt := isCorrupt(err) || err == nil && out.Step == ""
 	if corrupt || errors.Is(err, objstore.ErrNotFound) {
 		return Progress{Step: Searching, corrupt: corrupt}, nil

@@ -20,9 +20,9 @@ type Removal struct {
 // RemovedFrom returns what a request has removed from a partition in a sink: the rows whose offsets are known, and
 // the others, which the sink has found by their key or time. bulk says that the sink is a sinks.BulkEraser.
 func (r *Request) RemovedFrom(ctx context.Context, bucket objstore.Bucket, stream, sink string, bulk bool, p record.Partition) (located []Removal, older Removal, _ error) {
-	progress, err := ProgressOf(ctx, bucket, stream, r.ID, p)
+	progress, err := readProgress(ctx, r.reader(ctx, bucket, stream, p), stream, r.ID, p.Path())
 	rows := progress.Rows[sink]
-	if bulk && !r.Ended.IsZero() && len(r.Traced) == 0 && progress.Located == nil { // releases up to 0.4.0 counted all rows for one partition
+	if bulk && r.countsInOnePartition(&progress) {
 		rows = r.Totals.Rows[sink]
 	}
 	manual := progress.Manual[sink]
@@ -46,6 +46,12 @@ func (r *Request) RemovedFrom(ctx context.Context, bucket objstore.Bucket, strea
 		older.Offsets.Add(record.Span{To: erased.Below})
 	}
 	return located, older, err
+}
+
+// countsInOnePartition reports whether a request may be from a release up to 0.4.0. Those releases counted the rows that
+// a sinks.BulkEraser had removed from all partitions in the progress of one.
+func (r *Request) countsInOnePartition(is *Progress) bool {
+	return !r.Ended.IsZero() && len(r.Traced) == 0 && is.Located == nil
 }
 
 // addErased adds the result of removing the rows of a batch.

@@ -17,6 +17,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/internal/erasureindex"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -32,8 +33,9 @@ type Request struct {
 	// Traced names the keys under which an ended request keeps earlier records out of replicas.
 	Traced []string `json:"traced,omitempty"`
 
-	ends    map[string]int64 // of raw when the request was made, by partition path; may be incomplete
-	corrupt bool             // the stored object is
+	ends    map[string]int64    // of raw when the request was made, by partition path; may be incomplete
+	corrupt bool                // the stored object is
+	index   *erasureindex.Index // has copies of the request's objects; nil if they must be read from the bucket
 }
 
 // Selection matches records. What is not set matches all.
@@ -83,9 +85,9 @@ type storedRequest struct {
 }
 
 // readRequest leaves Select nil unless it understands every part of the selection.
-func readRequest(ctx context.Context, bucket objstore.Bucket, dir, id string) (Request, error) {
+func readRequest(ctx context.Context, read readFunc, dir, id string) (Request, error) {
 	r := storedRequest{Request: Request{ID: id}}
-	err := get(ctx, bucket, dir+id+suffix, &r)
+	err := get(ctx, read, dir+id+suffix, &r)
 	if isCorrupt(err) && r.Version <= version || err == nil && r.Version == 0 {
 		return corruptRequest(dir, id), nil
 	}
@@ -129,9 +131,11 @@ func (s *Selection) Filter() sinks.Filter {
 	return f
 }
 
+func forgetDir(stream string) string { return stream + "/_forget/" }
+
 // Open requests have a folder of their own, because every node lists it all the time.
-func openDir(stream string) string  { return stream + "/_forget/open/" }
-func endedDir(stream string) string { return stream + "/_forget/ended/" }
+func openDir(stream string) string  { return forgetDir(stream) + "open/" }
+func endedDir(stream string) string { return forgetDir(stream) + "ended/" }
 
 const (
 	suffix  = ".json"
@@ -191,20 +195,25 @@ func add(ctx context.Context, bucket objstore.Bucket, stream, reason string, s S
 
 // Get returns one request. It counts as open until the object with its keys is deleted.
 func Get(ctx context.Context, bucket objstore.Bucket, stream, id string) (Request, error) {
-	r, err := readRequest(ctx, bucket, openDir(stream), id)
+	r, err := readRequest(ctx, bucket.Read, openDir(stream), id)
 	if errors.Is(err, objstore.ErrNotFound) {
-		r, err = readRequest(ctx, bucket, endedDir(stream), id)
+		r, err = readRequest(ctx, bucket.Read, endedDir(stream), id)
 	}
 	return r, err
 }
 
-// List returns all requests of a stream, the oldest first.
+// List returns all requests of a stream, the oldest first. Pass its results to ErasedIn, rather than those of Get: they
+// refer to the index of ended requests, so that the number of reads does not depend on how many have ended.
 func List(ctx context.Context, bucket objstore.Bucket, stream string) ([]Request, error) {
-	open, err := list(ctx, bucket, openDir(stream)) // first, so that none is missed while it ends
+	open, err := listOpen(ctx, bucket, stream) // first, so that none is missed while it ends
 	if err != nil {
 		return nil, err
 	}
-	ended, err := list(ctx, bucket, endedDir(stream))
+	ids, err := listIDs(ctx, bucket, endedDir(stream))
+	if err != nil {
+		return nil, err
+	}
+	ended, err := readEnded(ctx, bucket, stream, ids)
 	if err != nil {
 		return nil, err
 	}
@@ -213,24 +222,34 @@ func List(ctx context.Context, bucket objstore.Bucket, stream string) ([]Request
 	return slices.CompactFunc(all, func(a, b Request) bool { return a.ID == b.ID }), nil
 }
 
-// list returns the requests in one folder, the oldest first.
-func list(ctx context.Context, bucket objstore.Bucket, dir string) (out []Request, err error) {
-	entries, err := bucket.List(ctx, dir, "", 0)
+// listOpen returns the open requests, the oldest first.
+func listOpen(ctx context.Context, bucket objstore.Bucket, stream string) (out []Request, _ error) {
+	ids, err := listIDs(ctx, bucket, openDir(stream))
 	if err != nil {
-		return nil, fmt.Errorf("listing erasure requests: %w", err)
+		return nil, err
 	}
-	for _, e := range entries {
-		id, ok := strings.CutSuffix(strings.TrimPrefix(e.Key, dir), suffix)
-		if !ok {
-			continue
-		}
-		if r, err := readRequest(ctx, bucket, dir, id); err == nil {
+	for _, id := range ids {
+		if r, err := readRequest(ctx, bucket.Read, openDir(stream), id); err == nil {
 			out = append(out, r)
 		} else if !errors.Is(err, objstore.ErrNotFound) { // it may have ended since it was listed
 			return nil, err
 		}
 	}
 	return out, nil
+}
+
+// listIDs returns the keys of the JSON objects below dir, without dir and the suffix.
+func listIDs(ctx context.Context, bucket objstore.Bucket, dir string) (ids []string, _ error) {
+	entries, err := bucket.List(ctx, dir, "", 0)
+	if err != nil {
+		return nil, fmt.Errorf("listing erasure requests: %w", err)
+	}
+	for _, e := range entries {
+		if id, ok := strings.CutSuffix(strings.TrimPrefix(e.Key, dir), suffix); ok {
+			ids = append(ids, id)
+		}
+	}
+	return ids, nil
 }
 
 func put(ctx context.Context, bucket objstore.Bucket, key string, v any) error {
@@ -244,8 +263,8 @@ func put(ctx context.Context, bucket objstore.Bucket, key string, v any) error {
 	return nil
 }
 
-func get(ctx context.Context, bucket objstore.Bucket, key string, v any) error {
-	body, err := bucket.Read(ctx, key)
+func get(ctx context.Context, read readFunc, key string, v any) error {
+	body, err := read(ctx, key)
 	if err == nil && json.Unmarshal(body, v) != nil {
 		err = errCorrupt
 	}

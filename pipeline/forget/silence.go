@@ -40,7 +40,7 @@ func silenceKey(stream, request string) string {
 }
 
 func readSilence(ctx context.Context, bucket objstore.Bucket, stream, request string) (s silence, _ error) {
-	err := get(ctx, bucket, silenceKey(stream, request), &s)
+	err := get(ctx, bucket.Read, silenceKey(stream, request), &s)
 	if errors.Is(err, objstore.ErrNotFound) || isCorrupt(err) {
 		return silence{corrupt: isCorrupt(err)}, nil
 	}

@@ -63,7 +63,7 @@ func (w *Worker) batch(ctx context.Context, r *job, p record.Partition, is *Prog
 		if err := guard.Claim(ctx, min(is.Records, int64(w.opt.Batch))*bytesPerFound); err != nil {
 			return err
 		}
-		return get(ctx, w.opt.Bucket, key, &b)
+		return get(ctx, w.opt.Bucket.Read, key, &b)
 	})
 	if isCorrupt(err) {
 		is.skip(corruptState(key))
@@ -151,7 +151,7 @@ func (w *Worker) storeBatch(ctx context.Context, r *job, p record.Partition, is 
 	if err != nil {
 		return err
 	}
-	if err := put(ctx, w.opt.Bucket, erasedKey(w.opt.Stream, r.ID, p, is.Batches), w.erasedOf(ctx, p, records)); err != nil {
+	if err := put(ctx, w.opt.Bucket, erasedKey(w.opt.Stream, r.ID, p.Path(), is.Batches), w.erasedOf(ctx, p, records)); err != nil {
 		return err
 	}
 	return put(ctx, w.opt.Bucket, batchKey(w.opt.Stream, r.ID, p, is.Batches), batch{version, records, written})

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -63,25 +62,22 @@ type history struct {
 
 // leftEarlier reads the requests that have ended since the last call.
 func (w *Worker) leftEarlier(ctx context.Context) (*history, error) {
-	h, dir := &w.ended, endedDir(w.opt.Stream)
-	entries, err := w.opt.Bucket.List(ctx, dir, "", 0)
+	h := &w.ended
+	ids, err := listIDs(ctx, w.opt.Bucket, endedDir(w.opt.Stream))
 	if err != nil {
 		return nil, err
 	}
-	defer func() { h.others = slices.Compact(slices.Sorted(slices.Values(h.others))) }()
-	for _, e := range entries {
-		id, ok := strings.CutSuffix(strings.TrimPrefix(e.Key, dir), suffix)
-		if !ok || h.read[id] {
-			continue
-		}
-		r, err := readRequest(ctx, w.opt.Bucket, dir, id)
-		if err != nil {
-			return nil, err
-		}
-		h.read[id], h.others = true, append(h.others, r.Totals.Others...)
+	unread, err := readEnded(ctx, w.opt.Bucket, w.opt.Stream, slices.DeleteFunc(ids, func(id string) bool { return h.read[id] }))
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range unread {
+		h.read[r.ID] = true
+		h.others = append(h.others, r.Totals.Others...)
 		h.unerasable = h.unerasable || slices.ContainsFunc(r.Totals.Unsearched, func(u Unsearched) bool { return u.Cause == NoEraser || u.Cause == FormerSink })
 		h.missedPlace = h.missedPlace || slices.ContainsFunc(r.Totals.Unsearched, func(u Unsearched) bool { return u.Cause == FormerSink || u.Cause == FormerPlace })
 	}
+	h.others = slices.Compact(slices.Sorted(slices.Values(h.others)))
 	return h, nil
 }
 

@@ -222,7 +222,7 @@ func Announce(notices *notice.Board, stream string) { notices.Post(openDir(strea
 func (w *Worker) Work(ctx context.Context) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	requests, err := list(ctx, w.opt.Bucket, openDir(w.opt.Stream))
+	requests, err := listOpen(ctx, w.opt.Bucket, w.opt.Stream)
 	if err != nil {
 		return err
 	}
@@ -308,8 +308,8 @@ func (w *Worker) request(ctx context.Context, r *job, oldest bool) (ended bool, 
 	return err == nil, err
 }
 
-// end ends a request whose partitions are done. It deletes the open request last, so that any node
-// repeats it after a crash.
+// end ends a request whose partitions are done. It deletes the open request after all required steps, so that any node
+// repeats them after a crash. The index is only a cache, so the request does not wait for it.
 //
 // The quarantine is searched here for late rows and for those that are older than raw. Its files
 // mix all partitions, so a search for each partition would read all of them each time.
@@ -329,7 +329,13 @@ func (w *Worker) end(ctx context.Context, r *job, sum Totals) error {
 	if err := guard.ForEach(ctx, guard.Requests, batches, func(ctx context.Context, b objstore.Entry) error { return bucket.Delete(ctx, b.Key) }); err != nil {
 		return err
 	}
-	return bucket.Delete(ctx, openDir(stream)+r.ID+suffix)
+	if err := bucket.Delete(ctx, openDir(stream)+r.ID+suffix); err != nil {
+		return err
+	}
+	if err := updateIndex(ctx, bucket, stream); err != nil && ctx.Err() == nil {
+		w.opt.Log.Warn("cannot update the index of erasure requests; the next request tries again", "error", err)
+	}
+	return nil
 }
 
 // partition takes one partition as many steps further as it can.
@@ -374,7 +380,7 @@ func (w *Worker) storeProgress(ctx context.Context, r *job, p record.Partition, 
 				return err
 			}
 		}
-		return put(ctx, w.opt.Bucket, progressKey(w.opt.Stream, r.ID, p), *is)
+		return put(ctx, w.opt.Bucket, progressKey(w.opt.Stream, r.ID, p.Path()), *is)
 	})
 	return ours, err
 }

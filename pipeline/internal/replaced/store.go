@@ -16,6 +16,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/internal/erasureindex"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -97,22 +98,24 @@ func (s *Store) Add(ctx context.Context, request string, p record.Partition, lis
 // Offsets returns the union of the named lists of all requests. Without names, it does no I/O. The names may come from
 // Names.Flatten.
 func (s *Store) Offsets(ctx context.Context, p record.Partition, names []string) (record.SpanSet, error) {
-	return s.union(ctx, s.folder(p), forTopic(names, p.Topic))
+	return s.union(ctx, p, "", forTopic(names, p.Topic))
 }
 
 // OfRequest is Offsets for one request.
 func (s *Store) OfRequest(ctx context.Context, request string, p record.Partition, names []string) (record.SpanSet, error) {
-	return s.union(ctx, s.folder(p)+request+"~", names)
+	return s.union(ctx, p, request+"~", names)
 }
 
-func (s *Store) union(ctx context.Context, prefix string, names []string) (set record.SpanSet, _ error) {
+// union reads the objects of p whose names have a prefix.
+func (s *Store) union(ctx context.Context, p record.Partition, prefix string, names []string) (set record.SpanSet, _ error) {
 	if len(names) == 0 {
 		return set, nil
 	}
-	entries, err := s.Bucket.List(ctx, prefix, "", 0)
+	entries, err := s.Bucket.List(ctx, s.folder(p)+prefix, "", 0)
 	if err != nil {
 		return set, fmt.Errorf("listing the earlier records of erased keys: %w", err)
 	}
+	s.fillCache(ctx, p, entries)
 	objects, err := guard.Collect(guard.Unmetered(ctx), guard.Requests, entries, s.read)
 	for _, o := range objects {
 		for _, name := range names {
@@ -120,6 +123,33 @@ func (s *Store) union(ctx context.Context, prefix string, names []string) (set r
 		}
 	}
 	return set, err
+}
+
+// indexReads is the number of requests that it takes to get the copies of a partition from the index.
+const indexReads = 3
+
+// fillCache takes objects from the index of ended requests, if that saves requests. The cache then lacks only the
+// objects that the index lacks too.
+func (s *Store) fillCache(ctx context.Context, p record.Partition, entries []objstore.Entry) {
+	unread := slices.DeleteFunc(slices.Clone(entries), func(e objstore.Entry) bool {
+		_, cached := s.cache.Load(e.Key)
+		return cached
+	})
+	if len(unread) <= indexReads {
+		return
+	}
+	index, _ := erasureindex.Load(ctx, s.Bucket, s.Stream) // after an error, it is empty
+	pack, _ := index.Pack(ctx, p.Path())
+	for _, e := range unread {
+		if o, ok := decode(pack[strings.TrimPrefix(e.Key, s.Stream+"/_forget/")]); ok {
+			s.cache.Store(e.Key, o)
+		}
+	}
+}
+
+func decode(body []byte) (o object, ok bool) {
+	err := json.Unmarshal(body, &o)
+	return o, err == nil && o.Version == version
 }
 
 func (s *Store) read(ctx context.Context, e objstore.Entry) (o object, _ error) {
@@ -130,7 +160,8 @@ func (s *Store) read(ctx context.Context, e objstore.Entry) (o object, _ error) 
 	if err != nil {
 		return o, fmt.Errorf("reading %s: %w", e.Key, err)
 	}
-	if json.Unmarshal(body, &o) != nil || o.Version != version {
+	o, ok := decode(body)
+	if !ok {
 		return o, fmt.Errorf("%w: %s, which keeps erased keys out of replicas; restore it from a backup of raw, "+
 			"or move it away and erase these keys again if they return", avrofile.ErrDamaged, e.Key)
 	}
