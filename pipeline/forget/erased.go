@@ -15,12 +15,13 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 )
 
-// erasedOffsets is what remains of a batch after its request has ended. It lets an audit tell erased
-// records from lost ones while the source still has them.
+// erasedOffsets is the stored list of the offsets in a batch. Unlike the batch, it is kept after the request has ended,
+// so that audits can tell erased records from lost ones, and repairs do not bring them back.
 type erasedOffsets struct {
 	Version int           `json:"version"`
 	Offsets []record.Span `json:"offsets"`
-	// Replicas had all these records before they left raw, and so remember their keys. See ReplicaID.
+	// Replicas has the ReplicaID of each replica that had received all of these records before they were removed from
+	// raw. Only those replicas remember their keys.
 	Replicas []string `json:"replicas,omitempty"`
 }
 
@@ -82,8 +83,9 @@ func (w *Worker) erasedOf(ctx context.Context, p record.Partition, records []fou
 
 // Erased describes the records that requests have removed from a partition of raw.
 type Erased struct {
+	// Offsets has the offsets of all batches, including those that were found by the rows older than raw.
 	Offsets record.SpanSet
-	// Others counts the records whose offsets were not kept, as by release 0.2.0. All are before Below.
+	// Others counts the records whose offsets were not stored, as by release 0.2.0. Their offsets are less than Below.
 	Others, Below int64
 	// InReplica has, by ReplicaID, the offsets that a replica is known to have received before they were erased.
 	InReplica map[string]record.SpanSet

@@ -17,50 +17,78 @@ import (
 	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
-// Step is how far the work on a partition is.
+// Step is the state of a request in one partition.
 type Step string
 
 // Steps, in their order. The first three are repeated for each batch.
 const (
-	Searching Step = "searching" // the next batch of records is not known yet
-	Found     Step = "found"     // the records are known
-	Raw       Step = "raw"       // no reader gets them from raw any more
-	Sinks     Step = "sinks"     // neither does one of a sink
-	Done      Step = "done"      // no object has them any more
+	Searching Step = "searching" // the next batch of records has not been found yet
+	Found     Step = "found"     // the batch is stored, and raw still has its records
+	Raw       Step = "raw"       // the batch is removed from raw, and is being removed from the sinks
+	Sinks     Step = "sinks"     // all batches are removed from the sinks, but raw's logs may still have the records
+	Done      Step = "done"      // no log has the records, and the rows that were written late are removed too
 )
 
-// Progress is how far a request is in one partition.
+// Progress is the stored state of a request in one partition. Only the partition's owner writes it, after each step. It is
+// kept after the request has ended, because audits use its counts to tell erased rows from lost ones.
 type Progress struct {
 	Version int  `json:"version"`
 	Step    Step `json:"step"`
+	// Totals has the results for this partition so far.
 	Totals
-	End     int64         `json:"end,omitempty"`     // the first offset that is newer than the request
-	Next    int64         `json:"next,omitempty"`    // where the search of raw continues
-	Older   int64         `json:"older,omitempty"`   // offsets below it are searched in the sinks
-	Batches int           `json:"batches,omitempty"` // how many are stored
-	Left    raw.Leftovers `json:"left,omitempty"`    // objects of logs that may hold the records
-	Erased  []string      `json:"erased,omitempty"`  // sinks that have nothing of the last batch
-	At      time.Time     `json:"at,omitzero"`       // when no sink had any of the records
-	Matched []int         `json:"matched,omitempty"` // the keys that had a match, numbered from 1
 
-	Untraced  bool     `json:"untraced,omitempty"`   // the records that the last batch has replaced are not known yet
-	Traced    []string `json:"traced,omitempty"`     // the keys under which they were found
-	EarlierIn []string `json:"earlier_in,omitempty"` // the paths of the partitions that have such records
-	ByRows    bool     `json:"by_rows,omitempty"`    // records below Older are found by the values of their rows
-	NextRow   int64    `json:"next_row,omitempty"`   // where that search continues
+	// End is the first offset that was stored after the request was made. The request applies to the offsets before it.
+	End int64 `json:"end,omitempty"`
+	// Next is the offset at which the search of raw continues. It equals End once that search is complete.
+	Next int64 `json:"next,omitempty"`
+	// Older is the end of the offsets whose records raw no longer has, because of retention or a restore. The rows below
+	// it must be found in the sinks themselves. It is 0 if raw has all selected records.
+	Older int64 `json:"older,omitempty"`
+	// Batches is the number of stored batches. The steps Found and Raw refer to the last one.
+	Batches int `json:"batches,omitempty"`
+	// Left has, for each of raw's logs, the last object that may contain erased records. The step Sinks lasts until
+	// those objects are deleted.
+	Left raw.Leftovers `json:"left,omitempty"`
+	// Erased names the sinks from which the last batch has been removed. It is empty outside the step Raw.
+	Erased []string `json:"erased,omitempty"`
+	// At is when the step Sinks began. The last removal waits a little longer, for writes that were in progress.
+	At time.Time `json:"at,omitzero"`
+	// Matched has the numbers of the request's keys that have matched a record or a row, counted from 1.
+	Matched []int `json:"matched,omitempty"`
 
-	// Located counts, by sink, those of Rows that belonged to the records of the batches.
+	// Untraced is set while the earlier records of the keys in the last batch have not been listed yet; see package
+	// replaced. The batch stays in raw until they are.
+	Untraced bool `json:"untraced,omitempty"`
+	// Traced names the replica keys for which the earlier records of all batches have been listed.
+	Traced []string `json:"traced,omitempty"`
+	// EarlierIn has the paths of the partitions in which such records were found.
+	EarlierIn []string `json:"earlier_in,omitempty"`
+
+	// ByRows is set if the records below Older are found by the values in their rows. They form further batches, after
+	// those from raw.
+	ByRows bool `json:"by_rows,omitempty"`
+	// NextRow is the offset at which that search continues. The search is complete once it reaches Older.
+	NextRow int64 `json:"next_row,omitempty"`
+
+	// The following maps are by sink. Located and Searched are disjoint parts of Rows. For any other removed rows, an
+	// audit knows only that they were below Older.
+
+	// Located counts the rows that were removed at the offsets of the batches. Releases up to 0.4.0 did not store it.
 	Located map[string]int64 `json:"located,omitempty"`
-	// LocatedOlder counts those of Located whose records had expired from raw.
+	// LocatedOlder counts those of Located that were below Older.
 	LocatedOlder map[string]int64 `json:"located_older,omitempty"`
-	// Searched has, by sink, those of Rows that it has found by their key or time, as far as their offsets are known.
+	// Searched has the rows below Older that the sink has found by their key or time, if it has reported their offsets.
 	Searched map[string]searchedRows `json:"searched,omitempty"`
-	// Manual has, by sink, the selected rows older than raw in other programs' files, which the user must remove.
+	// Manual has the selected rows below Older that are in other programs' files. The user must remove them, so Rows does
+	// not include them.
 	Manual map[string]searchedRows `json:"manual,omitempty"`
-	// Credited has, by sink, those of Rows that were counted before their removal, and that it has not reported yet.
+	// Credited counts the rows below Older that were added to Rows before their removal, and that the sink has not
+	// reported yet. Their number thus survives a crash between the sink's commit and the next write of the progress. The
+	// entry is deleted when the sink has finished the batch.
 	Credited map[string]int64 `json:"credited,omitempty"`
 
-	corrupt bool // the stored object is
+	// corrupt is set if the stored object cannot be decoded.
+	corrupt bool
 }
 
 // hasRowsToSearch reports whether the next batch comes from the sinks, because raw has no further one.
@@ -70,48 +98,61 @@ func (is *Progress) hasRowsToSearch() bool {
 
 // Totals say what was removed, and what is left to the operator.
 type Totals struct {
-	Records    int64            `json:"records"`          // in raw
-	Rows       map[string]int64 `json:"rows,omitempty"`   // by sink
-	Others     []string         `json:"others,omitempty"` // files with such rows that twgd may not change
-	Unsearched []Unsearched     `json:"unsearched,omitempty"`
-	// Keyless counts the records in raw that a selection by key cannot match, because they have none.
+	// Records counts the records that were found in raw.
+	Records int64 `json:"records"`
+	// Rows counts the removed rows by sink, including those that were older than raw.
+	Rows map[string]int64 `json:"rows,omitempty"`
+	// Others lists the files that have or may have selected rows, and that twgd may not change.
+	Others []string `json:"others,omitempty"`
+	// Unsearched lists the places that may have selected records or rows, and that could not be searched.
+	Unsearched []Unsearched `json:"unsearched,omitempty"`
+	// Keyless counts the records in raw that have no key, and that a selection by key therefore cannot match.
 	Keyless int64 `json:"keyless,omitempty"`
-	// Tombstones counts those in raw whose key is the value of a condition. They have no field to match it.
+	// Tombstones counts the tombstones in raw whose key equals the value of a condition. They have no fields, so they do
+	// not match and are kept.
 	Tombstones int64 `json:"tombstones,omitempty"`
-	// Rekeyed is the position of a selected change event that has updated the key of its row, whose other events may not match.
+	// Rekeyed is the position of a selected change event that has updated the key of its row. The row's other events have
+	// another key, and may not match.
 	Rekeyed string `json:"rekeyed,omitempty"`
-	// RestoresUnchecked names the sinks that were not searched completely for the rows of earlier erasures.
+	// RestoresUnchecked names the sinks that were not searched completely for rows that earlier requests had erased, and
+	// that a backup may have brought back.
 	RestoresUnchecked []string `json:"restores_unchecked,omitempty"`
 
-	// The following are set when the request ends.
-	Versioned []string `json:"versioned,omitempty"` // stores that keep old versions: raw, quarantine, sink NAME
-	Keys      int      `json:"keys,omitempty"`      // in the request
-	Unmatched []int    `json:"unmatched,omitempty"` // the keys without a match, numbered from 1
-	NoMatch   bool     `json:"no_match,omitempty"`  // a key, or the conditions, matched nothing
+	// The following fields are set when the request ends.
+
+	// Versioned names the stores that keep old versions of objects, and so still have the data: raw, quarantine or sink NAME.
+	Versioned []string `json:"versioned,omitempty"`
+	// Keys is the number of keys in the selection.
+	Keys int `json:"keys,omitempty"`
+	// Unmatched has the numbers of the keys that have matched nothing, counted from 1.
+	Unmatched []int `json:"unmatched,omitempty"`
+	// NoMatch is set if a key has matched nothing, or if a selection by conditions, file or offsets has.
+	NoMatch bool `json:"no_match,omitempty"`
 	// Earlier counts the records that stay in raw, although conditions have selected the latest record of their key.
 	Earlier int64 `json:"earlier,omitempty"`
 	// EarlierUnchecked says that such records may have been missed, because the keys of some records or old rows are unknown.
 	EarlierUnchecked bool `json:"earlier_unchecked,omitempty"`
-	// Unanswered names the processes for which the request has waited in vain. A suspended one may still finish a write.
+	// Unanswered names the processes that had neither answered nor exited when the request ended. A suspended one may
+	// still finish a write.
 	Unanswered []string `json:"unanswered,omitempty"`
-	// Foreign names the sinks whose tables have rows of other programs, which were not searched.
+	// Foreign names the sinks whose tables have rows of other programs. Those rows were not searched.
 	Foreign []string `json:"foreign,omitempty"`
-	// ForeignUnchecked names those that may have such rows, because they are large or could not be read.
+	// ForeignUnchecked names the sinks that may have such rows, because their tables are large or could not be read.
 	ForeignUnchecked []string `json:"foreign_unchecked,omitempty"`
-	// ForeignHistory names further sinks, whose files may still store such rows after they were deleted.
+	// ForeignHistory names further sinks, whose old files may still store such rows after they were deleted.
 	ForeignHistory []string `json:"foreign_history,omitempty"`
-	// WithoutIDs names the sinks in which such a row would count as that of the record whose offset it has.
+	// WithoutIDs names the sinks that store no record ids. There, another program's row counts as a row of the record
+	// whose offset it has.
 	WithoutIDs []string `json:"without_ids,omitempty"`
 }
 
-// Unsearched are rows that are older than raw, and whose columns do not show whether they match.
-// With a Cause, they are records or rows that were not searched for another reason.
+// Unsearched describes records or rows that may match a request, and that were not searched.
 type Unsearched struct {
-	Sink      string      `json:"sink"`
-	Partition string      `json:"partition"`
-	Offsets   record.Span `json:"offsets"`
+	Sink      string      `json:"sink"`      // empty unless the cause concerns one sink
+	Partition string      `json:"partition"` // as users see it, such as orders/0
+	Offsets   record.Span `json:"offsets"`   // includes all affected offsets, and possibly others
 	Cause     Cause       `json:"cause,omitempty"`
-	Count     int64       `json:"count,omitempty"`  // affected offsets within Offsets, if known
+	Count     int64       `json:"count,omitempty"`  // the number of affected offsets, or 0 if it is unknown
 	Object    string      `json:"object,omitempty"` // the archived segment, former place, corrupt object, or undecodable record with a match
 }
 
@@ -216,7 +257,7 @@ func progressKey(stream, request, partition string) string {
 	return forgetDir(stream) + "progress/" + request + "/" + partition + suffix
 }
 
-// ProgressOf returns how far a request is in a partition.
+// ProgressOf returns the progress of a request in a partition.
 func ProgressOf(ctx context.Context, bucket objstore.Bucket, stream, request string, p record.Partition) (out Progress, err error) {
 	return readProgress(ctx, bucket.Read, stream, request, p.Path())
 }
@@ -272,21 +313,21 @@ func (r *Request) Unmatched(ctx context.Context, bucket objstore.Bucket, stream 
 	return r.Select.unmatched(matched), nil
 }
 
-// batch holds records that are removed together. It is stored until the request ends, because a
-// sink without keys cannot find a late row in any other way.
+// batch is a stored list of records that are removed together. It is kept until the request ends, because a sink without
+// keys has no other way to find a row that was written late.
 type batch struct {
 	Version int     `json:"version"`
-	Found   []found `json:"found,omitempty"`
+	Found   []found `json:"found,omitempty"` // in the order of their offsets
 
-	// Written is what each file sink covered while raw still had the records. Later offsets may
-	// rightly have no file, because none is written without rows.
+	// Written has the offsets that each file sink had written while raw still had the records. Only those must have
+	// files: a range that is written after the erasure gets no file if it has no rows left.
 	Written map[string][]record.Span `json:"written,omitempty"`
 }
 
-// found is a record that is removed.
+// found identifies a record of a batch.
 type found struct {
 	Offset int64  `json:"offset"`
-	ID     string `json:"id"`
+	ID     string `json:"id"` // a record.ID, which tells the record from others with this offset
 }
 
 func batchDir(stream, request string) string { return stream + "/_forget/found/" + request + "/" }

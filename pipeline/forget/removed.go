@@ -73,8 +73,8 @@ func (is *Progress) addErased(sink string, p record.Partition, got sinks.EraseRe
 
 // searchedRows are rows that a sink has found by their key or time, or in other programs' files.
 type searchedRows struct {
-	Rows    int64         `json:"rows"`
-	Offsets []record.Span `json:"offsets"`
+	Rows    int64         `json:"rows"`    // can exceed the number of offsets, if a query yields several rows for a record
+	Offsets []record.Span `json:"offsets"` // at most mostSearchedSpans
 }
 
 // mostSearchedSpans limits the size of a Progress. Beyond it, only the number of rows is kept.

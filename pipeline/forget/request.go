@@ -1,6 +1,6 @@
-// Package forget removes a person's records from a stream: from raw, from all sinks and from the
-// quarantine. A request lies beside raw. Every node carries it out for the partitions that it owns, and
-// notes how far it is, so that the next owner goes on from there.
+// Package forget erases a person's records from a stream: from raw, from all sinks and from the quarantine. A request is
+// stored in raw's bucket. Every node executes it for the partitions that it owns, and stores its progress after each
+// step, so that the next owner can continue.
 package forget
 
 import (
@@ -23,49 +23,60 @@ import (
 
 // Request says which records of a stream are to be removed; see docs/internals/formats/forget.md.
 type Request struct {
-	ID      string     `json:"-"`
-	Version int        `json:"version"`
-	Created time.Time  `json:"created"`
-	Reason  string     `json:"reason,omitempty"`
-	Select  *Selection `json:"select,omitempty"` // nil once it has ended: it may name a person
-	Ended   time.Time  `json:"ended,omitzero"`
-	Totals  Totals     `json:"totals,omitzero"` // set once it has ended
-	// Traced names the keys under which an ended request keeps earlier records out of replicas.
+	ID      string    `json:"-"`                // begins with the creation time, and is the name of the stored object
+	Version int       `json:"version"`          // of the stored form
+	Created time.Time `json:"created"`          // the request applies to the records that were stored before this time
+	Reason  string    `json:"reason,omitempty"` // the operator's reference, which is kept after the request has ended
+
+	// Select is nil once the request has ended, because it may identify a person. It is also nil if this release does
+	// not understand the whole selection.
+	Select *Selection `json:"select,omitempty"`
+	// Ended is zero while the request is open. An ended request never changes.
+	Ended time.Time `json:"ended,omitzero"`
+	// Totals is the result for all partitions. It is set when the request ends.
+	Totals Totals `json:"totals,omitzero"`
+	// Traced names the replica keys for which the request has listed the earlier records of the erased keys. A replica
+	// with any other key may get rows from those records; see UntracedWarning. It is set when the request ends.
 	Traced []string `json:"traced,omitempty"`
 
-	ends    map[string]int64    // of raw when the request was made, by partition path; may be incomplete
-	corrupt bool                // the stored object is
-	index   *erasureindex.Index // has copies of the request's objects; nil if they must be read from the bucket
+	// ends has the end of each partition in raw when the request was made, by the partition's path. It lacks the
+	// partitions whose end could not be read.
+	ends map[string]int64
+	// corrupt is set if the stored object cannot be decoded.
+	corrupt bool
+	// index has copies of the request's objects. It is nil if they must be read from the bucket.
+	index *erasureindex.Index
 }
 
-// Selection matches records. What is not set matches all.
+// Selection matches the records that satisfy all of its fields. A field that is not set matches all records.
 type Selection struct {
-	Keys      [][]byte  `json:"keys,omitempty"`
+	Keys      [][]byte  `json:"keys,omitempty"` // a record must have one of these keys, or one of Encoded
 	Topic     string    `json:"topic,omitempty"`
 	Partition *int32    `json:"partition,omitempty"`
-	From      time.Time `json:"from,omitzero"` // of the records' timestamps
-	To        time.Time `json:"to,omitzero"`   // the first time behind them
+	From      time.Time `json:"from,omitzero"` // the earliest timestamp that matches
+	To        time.Time `json:"to,omitzero"`   // the earliest later timestamp that does not match
 
 	Encoded []Key       `json:"encoded,omitempty"` // further keys, each in all of its encodings
 	Where   []Condition `json:"where,omitempty"`   // all must hold for the decoded value
-	File    string      `json:"file,omitempty"`    // the name in record.HeaderOrigin
+	File    string      `json:"file,omitempty"`    // the name of the source file, as in record.HeaderOrigin
 
 	// Records has the offsets of single records, by the path of their partition.
 	Records map[string][]record.Span `json:"records,omitempty"`
 
-	// OtherTopics are further names of Topic's table, and are included. SharedTopics are those that other tables have
-	// had too. They are only reported.
-	OtherTopics  []string `json:"other_topics,omitempty"`
+	// OtherTopics are further names that the source table of Topic has had. Their records match too.
+	OtherTopics []string `json:"other_topics,omitempty"`
+	// SharedTopics are names that both this table and another one have had. The request reports them, and erases nothing
+	// from them.
 	SharedTopics []string `json:"shared_topics,omitempty"`
 
-	// Dropped names former sinks and places whose data the operator has deleted. They are not reported.
+	// Dropped names the former sinks and locations whose data the operator has deleted. The request does not report them.
 	Dropped []string `json:"dropped_sinks,omitempty"`
 }
 
 // Key is one key of a request, with the byte sequences that represent it.
 type Key struct {
-	Exact  [][]byte `json:"exact,omitempty"`
-	Framed [][]byte `json:"framed,omitempty"` // after a schema registry header with any id
+	Exact  [][]byte `json:"exact,omitempty"`  // each matches a record's whole key
+	Framed [][]byte `json:"framed,omitempty"` // each matches the bytes after a schema registry header with any id
 }
 
 // check refuses a key without bytes, which would leave the filter empty and so match all records.
@@ -76,12 +87,12 @@ func (s *Selection) check() error {
 	return nil
 }
 
-// storedRequest is a request in the store. From version 2 on the selection is in match. A reader of
-// version 1 ignores unknown fields, so it would take a newer select for a broader one.
+// storedRequest is the stored form of a request. From version 2 on, the selection is in Match instead of Select. A reader
+// of version 1 ignores unknown fields, so it would erase too much if it found a newer selection in Select.
 type storedRequest struct {
 	Request
-	Match json.RawMessage  `json:"match,omitempty"`
-	Ends  map[string]int64 `json:"ends,omitempty"`
+	Match json.RawMessage  `json:"match,omitempty"` // a Selection
+	Ends  map[string]int64 `json:"ends,omitempty"`  // see Request.ends
 }
 
 // readRequest leaves Select nil unless it understands every part of the selection.
