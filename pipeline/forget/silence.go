@@ -20,8 +20,8 @@ const abandonedLease = 48 * time.Hour
 // silence names the processes for which a request has had to wait.
 type silence struct {
 	Version   int      `json:"version"`
-	Processes []string `json:"processes,omitempty"` // it still waits for them
-	Awaited   []string `json:"awaited,omitempty"`   // they have been in Processes at some time, or were abandoned
+	Processes []string `json:"processes,omitempty"` // the processes for which the request is still waiting
+	Awaited   []string `json:"awaited,omitempty"`   // all that have ever been in Processes, and those that were abandoned
 
 	corrupt bool // the stored object is
 }
