@@ -330,7 +330,8 @@ func (a *auditor) readForgotten(ctx context.Context) {
 		err = errors.Join(err, rerr)
 		erasures.Requests[i].Totals = sum
 		waits := r.Ended.IsZero() && len(steps[forget.Sinks])+len(steps[forget.Done]) < len(partitions)
-		a.facts.Forgotten = append(a.facts.Forgotten, Forgotten{At: r.Created, Reason: r.Reason, Records: sum.Records, Rows: sum.AllRows(), Waits: waits, Incomplete: sum.Incomplete()})
+		a.facts.Forgotten = append(a.facts.Forgotten, Forgotten{At: r.Created, Reason: r.Reason, Records: sum.Records, Rows: sum.AllRows(),
+			Waits: waits, Incomplete: sum.Incomplete(), ended: !r.Ended.IsZero()})
 	}
 	for _, s := range a.Sinks {
 		if text := forget.UntracedWarning(erasures.Requests, a.Replaced[s.Name]); text != "" {

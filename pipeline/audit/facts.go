@@ -85,6 +85,8 @@ type Forgotten struct {
 	Rows       int64 // removed from sinks so far
 	Waits      bool  // raw or a sink may still have some
 	Incomplete bool  // sinks may have rows that twgd cannot remove
+
+	ended bool
 }
 
 // SinkFacts are the facts about a whole sink.

@@ -63,6 +63,7 @@ func (j *judge) archived() {
 }
 
 // forgotten notes the status that each forget request has recorded. The audit does not verify it.
+// forgotten notes each open erasure request, and one total for those that have ended.
 func (j *judge) forgotten() {
 	if j.facts.ForgetLog != "" {
 		j.unchecked(Finding{Kind: "forget_log"}, "cannot read the forget requests: %s", j.facts.ForgetLog)
@@ -70,20 +71,37 @@ func (j *judge) forgotten() {
 	for _, text := range j.facts.untraced {
 		j.note("%s", text)
 	}
+	var total Forgotten
+	ended := 0
 	for _, f := range j.facts.Forgotten {
-		status := fmt.Sprintf("%s removed from raw", plural.Count(f.Records, "record"))
-		switch {
-		case j.facts.Sole:
-			status = f.soleStatus()
-		case f.Waits:
-			status = "in progress, " + status + " so far; sinks may still have their rows"
-		case f.Incomplete:
-			status += "; rows may be left in sinks, see `twgd forget`"
-		case f.Records == 0:
-			status = "no records matched in raw"
+		if !f.ended {
+			j.note("forget request of %s (%s): %s", f.At.Format(time.DateOnly), cmp.Or(f.Reason, "no reason given"), f.status(j.facts.Sole))
+			continue
 		}
-		j.note("forget request of %s (%s): %s", f.At.Format(time.DateOnly), cmp.Or(f.Reason, "no reason given"), status)
+		ended++
+		total.Records += f.Records
+		total.Rows += f.Rows
+		total.Incomplete = total.Incomplete || f.Incomplete
 	}
+	if ended > 0 {
+		j.note("%s ended: %s", plural.Phrase(ended, "forget request has", "forget requests have"), total.status(j.facts.Sole))
+	}
+}
+
+// status describes what one or more requests have removed. sole means that the stream has no raw store.
+func (f *Forgotten) status(sole bool) string {
+	removed := plural.Count(f.Records, "record") + " removed from raw"
+	switch {
+	case sole:
+		return f.soleStatus()
+	case f.Waits:
+		return "in progress, " + removed + " so far; sinks may still have their rows"
+	case f.Incomplete:
+		return removed + "; rows may be left in sinks, see `twgd forget`"
+	case f.Records == 0:
+		return "no records matched in raw"
+	}
+	return removed
 }
 
 // headline states the verdict, with everything that limits it.

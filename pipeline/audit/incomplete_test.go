@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -151,5 +153,22 @@ func TestForgetNoteClaimsNothingAboutSinks(t *testing.T) {
 		"no records matched":              {},
 	} {
 		prints(t, Judge(Facts{Forgotten: []Forgotten{request}}, Rules{}), want)
+	}
+}
+
+func TestEndedErasuresShareOneNote(t *testing.T) {
+	at := time.Date(2026, 3, 4, 0, 0, 0, 0, time.UTC)
+	r := Judge(Facts{Forgotten: []Forgotten{
+		{Records: 2, ended: true},
+		{At: at, Reason: "ticket 7", Records: 1, Waits: true},
+		{Records: 3, Incomplete: true, ended: true},
+		{ended: true},
+	}}, Rules{})
+	want := []string{
+		"forget request of 2026-03-04 (ticket 7): in progress, 1 record removed from raw so far; sinks may still have their rows",
+		"3 forget requests have ended: 5 records removed from raw; rows may be left in sinks, see `twgd forget`",
+	}
+	if !slices.Equal(r.Notes, want) {
+		t.Errorf("got the notes %q, want %q", r.Notes, want)
 	}
 }

@@ -80,7 +80,7 @@ func forgets(t *testing.T, raw string) {
 	l.produce("new") // with the same key
 	l.covered(6)
 	stop()
-	l.wants(exit.Done, []string{"4 of 4", "forget request of 20", "(request 1): 2 records removed from raw\n"}, "audit", "-c", file, "--rows")
+	l.wants(exit.Done, []string{"4 of 4", "1 forget request has ended: 2 records removed from raw\n"}, "audit", "-c", file, "--rows")
 	l.wants(exit.Done, []string{"1 partition is intact"}, "raw", "verify", "-c", file)
 	if found := l.holding("stays too"); len(found) == 0 {
 		t.Error("other records are gone too")
