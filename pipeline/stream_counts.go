@@ -42,7 +42,7 @@ func (s *Stream) storeCounts(ctx context.Context, o *openStream, p record.Partit
 	for err == nil {
 		before := erased.Len()
 		c.Span = span
-		if err := o.countRows(ctx, p, &c, counted, erased); err != nil {
+		if err := s.countRows(ctx, o, p, &c, counted, erased); err != nil {
 			return err
 		}
 		erased, err = store.Erased(ctx, p, span)
@@ -54,7 +54,7 @@ func (s *Stream) storeCounts(ctx context.Context, o *openStream, p record.Partit
 }
 
 // countRows completes a count, and may shorten its span. It omits the erased records even if they still exist.
-func (o *openStream) countRows(ctx context.Context, p record.Partition, c *proof.Count, counted map[string]sinks.Sink, erased record.SpanSet) error {
+func (s *Stream) countRows(ctx context.Context, o *openStream, p record.Partition, c *proof.Count, counted map[string]sinks.Sink, erased record.SpanSet) error {
 	read, records, err := o.countRecords(ctx, p, c.Span, erased)
 	if err != nil {
 		return err
@@ -67,6 +67,9 @@ func (o *openStream) countRows(ctx context.Context, p record.Partition, c *proof
 			c.Rows[name] = records
 		} else if rows, ok := countDerived(ctx, sink, p, record.NewSpanSet(read).Difference(erased)); ok {
 			c.Rows[name] = rows
+			if err := s.countLostRows(ctx, o, p, c, name, records); err != nil {
+				s.log.Warn("a sink may lack rows of expiring records, and audits will not miss them", "sink", name, "partition", p.String(), "error", err)
+			}
 		}
 	}
 	return nil
