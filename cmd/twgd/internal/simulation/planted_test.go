@@ -3,6 +3,7 @@ package simulation
 import (
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/stream-arrow/twgd/test/planted"
@@ -11,7 +12,7 @@ import (
 var plantedBugs = []struct {
 	name    string
 	edits   planted.Edits
-	actions []string // that provoke it
+	actions []string // that provoke it in a cluster; nil if histories find it
 	kinds   []kind
 }{
 	{
@@ -37,6 +38,27 @@ var plantedBugs = []struct {
 		edits:   planted.Edits{"internal/committer/offer.go": {{"answer = reply{Outcome: Unknown}", "answer = reply{Outcome: Refused}"}}},
 		actions: []string{"fail a committer"}, kinds: []kind{lost},
 	},
+	{
+		name: "a row that was erased twice excuses another",
+		edits: planted.Edits{"pipeline/audit/expired_erased.go": {
+			{"if derived && r.exact && offsets.Difference(reached[n]).Len() == 0 {", "if false {"},
+			{"rows = min(rows, offsets.Len(), reached[n].Len()-s.erased)", "rows = min(rows, offsets.Len())"},
+		}},
+		kinds: []kind{falseSuccess},
+	},
+	{
+		name:  "old rows are not counted before their removal",
+		edits: planted.Edits{"pipeline/forget/credit.go": {{"if credited || is.Older == 0 ||", "if true || credited ||"}}},
+		kinds: []kind{falseAlarm},
+	},
+	{
+		name: "the rows of a backfill stand for records",
+		edits: planted.Edits{
+			"sinks/internal/lake/merged.go":   {{"if err != nil || s.by != 0 || isOwn {", "if true || isOwn {"}},
+			"sinks/internal/lake/readrows.go": {{"if r.Layout.Foreign && placeOf(r).excludes(p) {", "if false {"}},
+		},
+		kinds: []kind{falseSuccess, falseAlarm, resurrected},
+	},
 }
 
 // With -short, it only checks that the bugs still fit the source.
@@ -58,9 +80,25 @@ func TestPlantedBugsAreCaught(t *testing.T) {
 			if err != nil {
 				t.Fatalf("building the simulation with the bug: %v\n%s", err, output)
 			}
-			if !search(t, binary, bug.actions, bug.kinds) {
+			if bug.actions == nil {
+				searchHistories(t, binary, bug.kinds)
+			} else if !search(t, binary, bug.actions, bug.kinds) {
 				t.Error("no seed has found it")
 			}
 		})
+	}
+}
+
+// searchHistories runs histories until one ends in a violation, which must have one of the kinds.
+func searchHistories(t *testing.T, binary string, kinds []kind) {
+	t.Helper()
+	r := simulate(t, binary, scenario{Seed: *seedFlag, Histories: allHistories})
+	switch {
+	case r.Violation == nil:
+		t.Error("no history has found it")
+	case !slices.Contains(kinds, r.Violation.Kind):
+		t.Errorf("%s\nThis is another fault; expected was one of %q", r.report(), kinds)
+	default:
+		t.Log(r.Violation)
 	}
 }

@@ -39,9 +39,13 @@ type hold struct {
 var errKilled = errors.New("the process was killed")
 
 func (w *world) newProcess(name string, host *rpctest.Host) *process {
-	p := &process{name: name, host: host, catalog: w.catalog}
+	return newProcess(name, host, w.store, w.catalog)
+}
+
+func newProcess(name string, host *rpctest.Host, s *store, catalog *restCatalog) *process {
+	p := &process{name: name, host: host, catalog: catalog}
 	ctx := objstore.WithOpener(vnet.With(context.Background(), p), func(location *url.URL) objstore.Bucket {
-		return &handle{store: w.store, process: p, prefix: strings.TrimPrefix(strings.Trim(location.Path, "/")+"/", "/")}
+		return &handle{store: s, process: p, prefix: strings.TrimPrefix(strings.Trim(location.Path, "/")+"/", "/")}
 	})
 	p.ctx, p.terminate = context.WithCancel(ctx)
 	return p

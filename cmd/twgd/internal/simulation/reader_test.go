@@ -34,6 +34,8 @@ type reader struct {
 	codec   ocf.Codec
 	objects map[*byte]*contents // by the first byte of the body, which the store never modifies
 	logs    map[table]*deltaLog
+
+	onlyRows bool // contents have no ids and no personal data, which are expensive to find
 }
 
 // contents is what an object holds.
@@ -72,6 +74,10 @@ func (r *reader) read(key string) *contents {
 	case bytes.HasPrefix(body, []byte("Obj\x01")):
 		c.files = r.readAvro(body, text)
 	}
+	r.objects[&body[0]] = c
+	if r.onlyRows {
+		return c
+	}
 	for _, match := range recordID.FindAllSubmatch(text.Bytes()[len(body):], -1) {
 		c.ids = append(c.ids, must(strconv.Atoi(string(match[1]))))
 	}
@@ -80,7 +86,6 @@ func (r *reader) read(key string) *contents {
 	}
 	slices.Sort(c.personal)
 	c.personal = slices.Compact(c.personal)
-	r.objects[&body[0]] = c
 	return c
 }
 

@@ -118,15 +118,19 @@ func runJob(t *testing.T, text string) {
 	var outcome atomic.Pointer[result]
 	go supervise(j, &ticks, &outcome)
 	synctest.Test(t, func(*testing.T) {
+		finish := func(r result) {
+			outcome.Store(&r)
+			<-forever
+		}
+		if j.Scenario.Histories > 0 {
+			runHistories(j, &ticks, finish)
+		}
 		go func() {
 			for range time.Tick(time.Second) {
 				ticks.Add(1)
 			}
 		}()
-		w := newWorld(j, func(r result) {
-			outcome.Store(&r)
-			<-forever
-		})
+		w := newWorld(j, finish)
 		if w.Trial != nil {
 			w.runTrial()
 		}

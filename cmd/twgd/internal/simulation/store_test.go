@@ -129,7 +129,11 @@ func (s *store) create(key string, body []byte) error {
 func (s *store) commit(folder string, version int) []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.commits[fmt.Sprintf("%s_delta_log/%020d.json", folder, version)]
+	return s.commits[deltaCommitKey(folder, version)]
+}
+
+func deltaCommitKey(folder string, version int) string {
+	return fmt.Sprintf("%s_delta_log/%020d.json", folder, version)
 }
 
 func (s *store) list(prefix string) []objstore.Entry {

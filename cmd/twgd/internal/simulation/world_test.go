@@ -27,6 +27,8 @@ type scenario struct {
 
 	// Trial replaces the shifts with a fixed sequence of steps, unless it is nil.
 	Trial *trial
+	// Histories replaces the cluster with that many histories, from Seed on, unless it is 0. No other field applies to them.
+	Histories int
 }
 
 // world is the state of a run.

@@ -1,0 +1,213 @@
+package simulation
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/pipeline"
+	"github.com/stream-arrow/twgd/pipeline/forget"
+)
+
+// historyAction is one step of a history. All work has ended when it returns.
+type historyAction struct {
+	name   string
+	weight int // how often it is drawn, relative to the others
+	run    func(*history)
+}
+
+var (
+	loadAction  = historyAction{"load", 3, (*history).load}
+	auditAction = historyAction{"audit", 1, (*history).audit}
+
+	historyActions = []historyAction{
+		loadAction,
+		auditAction,
+		{"erase", 5, (*history).eraseSomeone},
+		{"lose a file", 3, (*history).loseFile},
+		{"restore a backup", 3, (*history).restoreBackup},
+		{"add a backfill", 1, (*history).addBackfill},
+		{"repair", 2, (*history).repair},
+		{"rebuild", 1, (*history).rebuild},
+	}
+)
+
+// drawActions returns the steps of a history. It begins with two loads, and ends with an audit.
+func (h *history) drawActions() []historyAction {
+	const drawn = 4
+	var weighted []historyAction
+	for _, a := range historyActions {
+		weighted = append(weighted, slices.Repeat([]historyAction{a}, a.weight)...)
+	}
+	steps := []historyAction{loadAction, loadAction}
+	for range drawn {
+		steps = append(steps, weighted[h.IntN(len(weighted))])
+	}
+	return append(steps, auditAction)
+}
+
+// load lets time pass, sends records, and runs a node. That node also deletes what has expired from raw.
+func (h *history) load() {
+	const people = 6
+	time.Sleep([]time.Duration{time.Minute, rawRetention * 2 / 3, rawRetention * 4 / 3, rawRetention * 4 / 3}[h.IntN(4)])
+	for range 2 + h.IntN(6) {
+		person := h.IntN(people)
+		name := fmt.Sprintf("person%05d", person)
+		email := name + []string{".old", ".new"}[h.IntN(2)] + "@example.com"
+		a := &account{event: event{len(h.accounts), name, email, 1 + h.IntN(99)}, partition: person % historyPartitions, sent: time.Now()}
+		a.offset = int64(len(h.logs[a.partition]))
+		h.logs[a.partition] = append(h.logs[a.partition], a)
+		h.accounts = append(h.accounts, a)
+		h.note("%v is sent with the address %s", a, email)
+	}
+	if h.oneIn(8) {
+		h.runWithFaults()
+	}
+	h.runToEnd()
+}
+
+// runToEnd runs a node until all records are loaded and all erasures have ended.
+func (h *history) runToEnd() {
+	const mostRuns = 4
+	for range mostRuns {
+		erasureOpen, err := h.runOnce(h.newProcess("node"))
+		if err != nil {
+			h.fail(stuck, "a run without faults has failed: %v", err)
+		}
+		if !erasureOpen {
+			return
+		}
+		time.Sleep(3 * time.Hour) // the logs of a killed node expire
+	}
+	h.fail(stuck, "an erasure is open after %d runs", mostRuns)
+}
+
+// runWithFaults runs a node that is killed, or whose requests fail or lose their replies.
+func (h *history) runWithFaults() {
+	h.withFaults(func(p *process) { _, _ = h.runOnce(p) }) // the next run must finish the work
+}
+
+// withFaults calls run with a process that has faults, and then waits until its leases have expired.
+func (h *history) withFaults(run func(*process)) {
+	p := h.newProcess("unlucky")
+	if h.oneIn(4) {
+		h.note("a tenth of the requests fail, or lose their replies")
+		h.store.setFailing(0.1)
+		defer h.store.setFailing(0)
+	} else {
+		place := []struct {
+			key    string
+			writes int
+		}{{"", 20}, {"tables/", 3}, {"/_forget/progress/", 10}, {"/_forget/progress/", 10}}[h.IntN(4)]
+		last := int64(1 + h.IntN(place.writes))
+		h.note("the process is killed before its write number %d to a key with %q", last, place.key)
+		var writes atomic.Int64
+		p.holdRequests(func(r request) bool {
+			if r.writes() && strings.Contains(r.key, place.key) && writes.Add(1) == last {
+				p.kill()
+			}
+			return false
+		})
+	}
+	run(p)
+	time.Sleep(patience)
+}
+
+// selection is what a request erases: the records of a person, or those with an address.
+type selection struct {
+	person, email string
+}
+
+func (s selection) matches(a *account) bool { return a.Person == s.person || a.Email == s.email }
+
+func (s selection) forRequest() forget.Selection {
+	if s.person != "" {
+		return forget.Selection{Keys: [][]byte{[]byte(s.person)}}
+	}
+	return forget.Selection{Where: []forget.Condition{{Field: "email", Value: s.email}}}
+}
+
+// eraseSomeone takes a backup first, since that is the one which brings erased rows back.
+func (h *history) eraseSomeone() {
+	h.takeBackup()
+	a := h.accounts[h.IntN(len(h.accounts))]
+	s := selection{person: a.Person}
+	if h.oneIn(3) {
+		s = selection{email: a.Email}
+	}
+	h.requests = append(h.requests, s)
+	h.erase(s)
+}
+
+// erase stores a request, and runs nodes until it has ended.
+func (h *history) erase(s selection) {
+	h.note("a request erases %s%s", s.person, s.email)
+	before := h.rawStarts()
+	var request forget.Request
+	h.withRaw(func(ctx context.Context, raw *pipeline.RawReader) {
+		request = must(forget.AddUpToEnds(ctx, raw.Bucket, raw.Raw, orders, "", s.forRequest()))
+	})
+	if h.oneIn(3) {
+		h.interrupted = true
+		h.runWithFaults()
+	}
+	h.runToEnd()
+	h.withRaw(func(ctx context.Context, raw *pipeline.RawReader) {
+		request = must(forget.Get(ctx, raw.Bucket, orders, request.ID))
+	})
+	h.note("its result is %+v", request.Totals)
+	if request.Totals.Incomplete() && h.accidents == 0 && len(h.backfills) == 0 {
+		h.fail(falseAlarm, "the erasure is incomplete without a reason")
+	}
+	selected := slices.DeleteFunc(slices.Clone(h.accounts), func(a *account) bool { return !s.matches(a) })
+	h.rowModel.erase(selected, before, h.rawStarts())
+	h.verify()
+}
+
+// audit checks that an audit fails exactly if the model has a loss, or an erased row that is back.
+func (h *history) audit() { h.auditWith([]string{"--rows", "--values"}[h.IntN(2)]) }
+
+func (h *history) auditWith(option string) {
+	expected, reason := h.expectAudit()
+	switch code := h.twgd("audit " + option); {
+	case code != exit.Done && code != exit.Audit:
+		h.fail(stuck, "the audit has exited with %d", code)
+	case code == exit.Done && expected == mustFail:
+		h.fail(falseSuccess, "the audit has passed, although %s", reason)
+	case code == exit.Audit && expected == mustPass:
+		h.fail(falseAlarm, "the audit has findings, although the table agrees with the model")
+	}
+}
+
+// repair follows the manual, and checks that all rows whose records raw has are right afterwards.
+func (h *history) repair() {
+	h.auditWith("--values")
+	for key := range h.backfills { // twgd does not write a lost file that may have been merged into another
+		h.store.destroy(key)
+		delete(h.backfills, key)
+	}
+	h.twgd("apply --yes --partial")
+	h.verify()
+	starts := h.rawStarts()
+	for _, a := range h.accounts {
+		if starts.has(a) && (a.lost || a.returned) {
+			h.fail(stuck, "the repair has not corrected %v, which raw has", a)
+		}
+	}
+}
+
+// rebuild rewrites the table. verify then checks that no row has disappeared or come back.
+func (h *history) rebuild() {
+	const line = "sink rebuild --partial orders/lake"
+	if h.oneIn(3) {
+		h.withFaults(func(p *process) { h.command(p, line) })
+		h.verify()
+	}
+	if code := h.twgd(line); code != exit.Done && code != exit.Audit {
+		h.fail(stuck, "the rebuild has exited with %d", code)
+	}
+}

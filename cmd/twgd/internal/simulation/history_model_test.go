@@ -1,0 +1,130 @@
+package simulation
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// account is what the model of a history knows about one record and its row.
+type account struct {
+	event
+	partition int
+	offset    int64
+	sent      time.Time
+
+	// present is set if the reader has found the row at its last look.
+	present bool
+	// lost is set while the row is absent because of an accident. It may come back, and must if a repair can write it.
+	lost bool
+	// selected is set once a request has selected the record.
+	selected bool
+	// erased is set once such a request has found the record in raw, or its row in the table. Only then can twgd tell the
+	// absence of the row from a loss.
+	erased bool
+	// returned is set while a backup has brought back the row of a selected record.
+	returned bool
+	// undecided is set if retention and a request have both reached a record without a row, in an unknown order.
+	undecided bool
+}
+
+func (a *account) String() string {
+	return fmt.Sprintf("record %d of %s at %d@%d", a.ID, a.Person, a.partition, a.offset)
+}
+
+// rowModel says which rows the table of a history must and must not have, and what an audit must say about them.
+type rowModel struct {
+	accounts []*account // by id
+	logs     logs
+
+	// interrupted is set once an erasure has been interrupted, so that it may know only the number of its rows.
+	interrupted bool
+	// restored is set once the table has been restored from a backup.
+	restored bool
+}
+
+// observe compares the table's own rows with the model, and notes those that have come back or are gone again.
+func (m *rowModel) observe(rows []row) *violation {
+	counts := make([]int, len(m.accounts))
+	for _, r := range rows {
+		if r.id < 0 || r.id >= len(m.accounts) {
+			return &violation{wrongRow, fmt.Sprintf("the table has %+v, but no such record was sent", r)}
+		}
+		if a := m.accounts[r.id]; r.person != a.Person || r.email != a.Email || r.qty != fmt.Sprint(a.Qty) {
+			return &violation{wrongRow, fmt.Sprintf("the table has %+v, but the record is %+v", r, a.event)}
+		}
+		counts[r.id]++
+	}
+	for id, a := range m.accounts {
+		a.present = counts[id] > 0
+		switch {
+		case counts[id] > 1:
+			return &violation{doubled, fmt.Sprintf("%v has %d rows", a, counts[id])}
+		case a.present && a.selected && !a.returned:
+			return &violation{resurrected, fmt.Sprintf("%v has a row, although it was erased", a)}
+		case !a.present && !a.selected && !a.lost:
+			return &violation{lost, fmt.Sprintf("%v has no row", a)}
+		}
+		a.lost = a.lost && !a.present
+		a.returned = a.returned && a.present
+	}
+	return nil
+}
+
+// suffer takes the rows that an accident has left as the new state of the table.
+func (m *rowModel) suffer(rows []row) {
+	for id, a := range m.accounts {
+		a.present = slices.ContainsFunc(rows, func(r row) bool { return r.id == id })
+		a.lost = !a.present && !a.erased
+		a.returned = a.present && a.selected
+	}
+}
+
+// rawStarts has the first offset that raw has of each partition.
+type rawStarts [historyPartitions]int64
+
+func (s rawStarts) has(a *account) bool { return a.offset >= s[a.partition] }
+
+// erase notes that a request for some records has ended. before and after describe raw at its start and its end.
+func (m *rowModel) erase(records []*account, before, after rawStarts) {
+	for _, a := range records {
+		a.selected = true
+		a.returned = false
+		a.erased = a.erased || a.present || after.has(a)
+		a.undecided = !a.erased && (a.undecided || before.has(a))
+		a.lost = a.lost && !a.erased
+	}
+}
+
+// expectation is what an audit must say.
+type expectation int
+
+const (
+	mustPass expectation = iota
+	mustFail
+	mayFail // the manual says that twgd cannot tell
+)
+
+// expectAudit returns what an audit that reads all rows must say, and the reason unless it must pass.
+func (m *rowModel) expectAudit() (expectation, string) {
+	// Without the offsets of erased rows, those that a backup has brought back can stand in for lost ones.
+	onlyCounted := m.interrupted && m.restored
+	expected, reason := mustPass, ""
+	for _, a := range m.accounts {
+		switch {
+		case !a.lost && !a.returned:
+		case onlyCounted, a.undecided:
+			expected, reason = mayFail, fmt.Sprintf("%v cannot be judged", a)
+		case a.lost:
+			return mustFail, fmt.Sprintf("the row of %v is lost", a)
+		case a.erased:
+			return mustFail, fmt.Sprintf("the erased row of %v is back", a)
+		}
+	}
+	return expected, reason
+}
+
+// damaged reports whether the table differs from what twgd has written.
+func (m *rowModel) damaged() bool {
+	return slices.ContainsFunc(m.accounts, func(a *account) bool { return a.lost || a.returned })
+}
