@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -215,8 +216,13 @@ func writeUnanswered(to io.Writer, t forget.Totals) {
 // writeRemaining lists what the operator has to remove.
 func writeRemaining(to io.Writer, prefix string, t forget.Totals, sole bool) {
 	written := map[string]bool{} // some causes read the same for all partitions
+	noValues := noValuesText(t.Unsearched, sole)
 	for _, u := range t.Unsearched {
-		if line := unsearchedText(u, sole); !written[line] {
+		line := noValues
+		if u.Cause != forget.NoValues {
+			line = unsearchedText(u, sole)
+		}
+		if !written[line] {
 			written[line] = true
 			fmt.Fprintln(to, prefix+termtext.Line(line))
 		}
@@ -232,10 +238,40 @@ func writeRemaining(to io.Writer, prefix string, t forget.Totals, sole bool) {
 const versionedAdvice = "the bucket is versioned, so erased data remains in noncurrent object versions until they expire; " +
 	"use a lifecycle rule with NoncurrentVersionExpiration and ExpiredObjectDeleteMarker (on GCS and Azure, turn off versioning and soft delete)"
 
-func unsearchedText(u forget.Unsearched, sole bool) string {
-	older, olderAnd := " older than raw", "are older than raw and "
+// noValuesText describes all rows with the cause forget.NoValues at once, since it usually applies to every sink and partition.
+func noValuesText(all []forget.Unsearched, sole bool) string {
+	older := " older than raw"
 	if sole {
-		older, olderAnd = "", ""
+		older = ""
+	}
+	bySink := map[string][]forget.Unsearched{}
+	for _, u := range all {
+		if u.Cause == forget.NoValues {
+			bySink[u.Sink] = append(bySink[u.Sink], u)
+		}
+	}
+	var parts []string
+	for _, sink := range slices.Sorted(maps.Keys(bySink)) {
+		places := bySink[sink]
+		var rows int64
+		for _, u := range places {
+			rows += u.Count
+		}
+		place := plural.Count(len(places), "partition")
+		if len(places) == 1 {
+			place = fmt.Sprintf("%s at offsets %v", places[0].Partition, places[0].Offsets)
+		}
+		parts = append(parts, fmt.Sprintf("sink %s has %s%s in %s", sink, plural.Count(rows, "row"), older, place))
+	}
+	return strings.Join(parts, ", and ") + ", which --where and --file cannot search, because no sink has the field unchanged in these rows; " +
+		"select them by key or remove them manually. --where also works on any column that a sink stores unchanged"
+}
+
+// unsearchedText describes any cause except forget.NoValues.
+func unsearchedText(u forget.Unsearched, sole bool) string {
+	olderAnd := "are older than raw and "
+	if sole {
+		olderAnd = ""
 	}
 	place := fmt.Sprintf("%s at offsets %v", u.Partition, u.Offsets)
 	switch u.Cause {
@@ -258,8 +294,6 @@ func unsearchedText(u forget.Unsearched, sole bool) string {
 			"set __kafka_topic of the added rows to a name of your own, and repeat the request. If this person is in the added rows, %s", u.Sink, place, foreignAdvice)
 	case forget.MissingFiles:
 		return fmt.Sprintf("sink %s has no file for %s in %s; if the files were moved or compacted, remove the rows there", u.Sink, plural.Count(u.Count, "offset"), place)
-	case forget.NoValues:
-		return fmt.Sprintf("sink %s has %s%s in %s, which --where and --file cannot search, because no sink has the field unchanged in these rows; select them by key or remove them manually. --where also works on any column that a sink stores unchanged", u.Sink, plural.Count(u.Count, "row"), older, place)
 	case forget.Archived:
 		return fmt.Sprintf("raw segment %s (%s) is archived, so its records and their rows were not searched; restore it and repeat the request", u.Object, place)
 	case forget.SharedTopic:
