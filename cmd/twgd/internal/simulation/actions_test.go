@@ -200,6 +200,20 @@ func damage(o *operator) {
 	if o.damageTable() {
 		o.audit()
 		o.apply(o.anyMachine())
+		o.acceptLosses()
+	}
+}
+
+// acceptLosses follows the manual for the destroyed rows that a retention may have made irreparable. Until then, no audit
+// may pass without them.
+func (o *operator) acceptLosses() {
+	for t := range o.irreparable {
+		o.audit()
+		delete(o.irreparable, t)
+		o.insist("a loss to be accepted", func() bool {
+			code := o.twgd(o.anyMachine(), "sink rebuild --partial --allow-loss "+t.sinkName())
+			return code == 0 || code == exit.Audit // it has left the other rows that are older than raw
+		})
 	}
 }
 
@@ -218,14 +232,14 @@ func interruptRepair(o *operator) {
 	apply.kill()
 	o.follow(m, apply)
 	o.verify(running)
+	o.acceptLosses()
 }
 
-// damageTable deletes a Delta or Iceberg table, or a Parquet file. It returns false if the table has no files, or if a
-// retention would make the loss irreparable.
+// damageTable deletes a Delta or Iceberg table, or a Parquet file. It returns false if the table has no files.
 func (o *operator) damageTable() bool {
 	t := o.anyTable()
 	keys := o.reader.parquetFiles(t)
-	if len(keys) == 0 || o.current().Retain > 0 {
+	if len(keys) == 0 {
 		return false
 	}
 	prefix := t.Folder()
@@ -233,10 +247,18 @@ func (o *operator) damageTable() bool {
 		prefix = pick(o, keys)
 	}
 	o.note("%s is deleted by mistake", prefix)
+	for _, key := range keys {
+		if strings.HasPrefix(key, prefix) {
+			o.noteDestroyed(t, o.reader.read(key).rows)
+		}
+	}
 	o.store.destroy(prefix)
 	o.catalog.tables.Drop(t.String())
 	delete(o.reader.logs, t)
 	o.damaged[t] = true
+	if o.current().Retain > 0 {
+		o.irreparable[t] = true
+	}
 	o.accidents++
 	return true
 }

@@ -16,10 +16,12 @@ import (
 type deadline func(w *world, t table, e *entry) bool
 
 // running is the deadline at any moment: a row that a reader has seen must stay, unless the table was damaged.
-func running(w *world, t table, e *entry) bool { return w.seen[sighting{t, e.ID}] && !w.damaged[t] }
+func running(w *world, t table, e *entry) bool {
+	return w.seen[sighting{t, e.ID}] && !w.damaged[t] && !w.beyondRepair(t, e)
+}
 
 // settled is the deadline once all work is done.
-func settled(*world, table, *entry) bool { return true }
+func settled(w *world, t table, e *entry) bool { return !w.beyondRepair(t, e) }
 
 type sighting struct {
 	table table
@@ -47,6 +49,7 @@ func (w *world) inspect(due deadline) *violation {
 		}
 		for _, r := range rows {
 			w.seen[sighting{t, r.id}] = true
+			delete(w.destroyed, sighting{t, r.id})
 		}
 	}
 	return cmp.Or(w.inspectRaw(), w.searchErased())
@@ -105,7 +108,12 @@ func (o *operator) audit() int {
 	if code != 0 || o.accidents != accidents {
 		return code
 	}
-	v := o.inspect(func(_ *world, _ table, e *entry) bool {
+	v := o.inspect(func(w *world, t table, e *entry) bool {
+		// The manual says that audits cannot count the old rows of replicas, or those that a filtered table lost before they expired.
+		unchecked := !w.irreparable[t] || t.Replica || slices.ContainsFunc(w.revisions, func(s settings) bool { return s.Skip > 0 })
+		if unchecked && w.beyondRepair(t, e) {
+			return false
+		}
 		return !e.acknowledged.IsZero() && began.Sub(e.acknowledged) > longestDeadline
 	})
 	if v != nil {
@@ -213,7 +221,8 @@ func (w *world) reviewErasures() (allEnded bool) {
 			continue
 		}
 		e.complete = w.twgd(w.machines[0], "forget --stream "+e.stream+" --request "+e.id) == 0
-		if !e.complete && !e.mayFail && w.accidents == 0 && w.current().Retain == 0 {
+		undecidable := e.where && w.mayHideAddresses(e.stream)
+		if !e.complete && !e.mayFail && !undecidable && w.accidents == 0 {
 			w.fail(stuck, "the erasure of %s has failed", e.value)
 		}
 	}

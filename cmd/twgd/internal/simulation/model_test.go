@@ -61,6 +61,7 @@ type entry struct {
 type erasure struct {
 	stream string
 	value  string // the person or the address
+	where  bool   // it selects by address
 	id     string // of the request; empty until a command has reported it
 	// mayFail is set if twgd has a documented reason to end the request with exit code 3.
 	mayFail  bool
@@ -85,14 +86,20 @@ type model struct {
 	erasures  []*erasure
 
 	// damaged has the tables that an operator has damaged, and that no apply has repaired yet.
-	damaged     map[table]bool
+	damaged map[table]bool
+	// destroyed has the rows that such an accident has removed, until a reader finds them again.
+	destroyed map[sighting]bool
+	// irreparable has the tables that were damaged under a retention, until the operator has accepted the loss.
+	irreparable map[table]bool
+
 	accidents   int  // so far
 	missedApply bool // a node may have been suspended or cut off during one
 	unsettled   bool // a command has failed, and may have left work for the next apply
 }
 
 func newModel(topics int, replica format) model {
-	return model{revisions: []settings{{Factor: 1, Type: "bigint", Topics: topics, Replica: replica}}, damaged: map[table]bool{}}
+	return model{revisions: []settings{{Factor: 1, Type: "bigint", Topics: topics, Replica: replica}},
+		damaged: map[table]bool{}, destroyed: map[sighting]bool{}, irreparable: map[table]bool{}}
 }
 
 func (m *model) latest() int       { return len(m.revisions) - 1 }
@@ -102,6 +109,24 @@ func (m *model) current() settings { return m.revisions[m.latest()] }
 func (m *model) mayHaveExpired(e *entry, now time.Time) bool {
 	retain := m.current().Retain
 	return retain > 0 && now.Sub(e.sent) >= retain
+}
+
+func (m *model) noteDestroyed(t table, rows []row) {
+	for _, r := range rows {
+		m.destroyed[sighting{t, r.id}] = true
+	}
+}
+
+// beyondRepair reports whether a row was destroyed, and raw may no longer have its record.
+func (m *model) beyondRepair(t table, e *entry) bool {
+	return m.destroyed[sighting{t, e.ID}] && m.mayHaveExpired(e, time.Now())
+}
+
+// mayHideAddresses reports whether a row may be older than raw and masked, so that no search by address can judge it.
+func (m *model) mayHideAddresses(stream string) bool {
+	return slices.ContainsFunc(m.ledger, func(e *entry) bool {
+		return e.stream == stream && m.mayHaveExpired(e, time.Now()) && slices.ContainsFunc(m.revisions[e.oldest:], func(s settings) bool { return s.Masked })
+	})
 }
 
 // confirm records that the apply of a revision has succeeded. Rows that are older than raw may stay as they were.

@@ -161,7 +161,7 @@ func (o *operator) departed(stream string) *entry {
 
 // erase stores a request for the records that have a value as their person or address.
 func (o *operator) erase(stream, option, value string) {
-	request := &erasure{stream: stream, value: value}
+	request := &erasure{stream: stream, value: value, where: strings.HasPrefix(option, "--where")}
 	o.erasures = append(o.erasures, request)
 	for _, e := range o.ledger {
 		if e.Person == value || e.Email == value {
