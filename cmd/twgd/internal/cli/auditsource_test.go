@@ -110,6 +110,7 @@ func TestEndToEndAuditAccountsForErasedRecords_Slow(t *testing.T) {
 	l.wantsSource(exit.Done, file, "2 compared, 0 differ, 1 erased")
 
 	l.must(os.RemoveAll(filepath.Join(l.dir, "raw/orders/_forget/erased"))) // as after a request of release 0.2.0
+	l.must(os.RemoveAll(filepath.Join(l.dir, "raw/orders/_forget/index")))
 	l.wants(exit.Incomplete, []string{"raw lacks 1 record of orders/0", "cannot be told from the 2"}, "audit", "--end-to-end", "-c", file)
 }
 

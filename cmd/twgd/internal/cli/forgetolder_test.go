@@ -81,6 +81,7 @@ func TestErasureDuringRetentionExcusesNoLostRow_Slow(t *testing.T) {
 	id := l.request("--where", "email=gone@x")
 	l.ok("run", "--once")
 	l.edited(l.dir+"/raw/orders/_forget/ended/"+id+".json", `"ended": "2`, `"ended": "3`) // as if it had been open during the count
+	l.must(os.RemoveAll(l.dir + "/raw/orders/_forget/index"))
 	l.expire(3, 10)
 	l.ok("audit", "--values")
 	l.must(os.Remove(lost[0]))
