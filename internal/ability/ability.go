@@ -55,6 +55,7 @@ type Sink struct {
 	Replacer        Replacer
 	Converter       Converter
 	Truncatable     Truncatable
+	RowExpirer      RowExpirer
 	Remover         removal.Lister
 
 	// Replica
@@ -110,6 +111,7 @@ func Of(sink any) (can Sink) {
 	can.Replacer, _ = sink.(Replacer)
 	can.Converter, _ = sink.(Converter)
 	can.Truncatable, _ = sink.(Truncatable)
+	can.RowExpirer, _ = sink.(RowExpirer)
 	can.Remover, _ = sink.(removal.Lister)
 	can.Snapshotter, _ = sink.(sinks.Snapshotter)
 	can.KeyChecker, _ = sink.(sinks.KeyChecker)
@@ -135,6 +137,7 @@ type Options struct {
 	PartlyProbed    sinks.PartlyProbed
 	Rehearsable     Rehearsable
 	Overridable     Overridable
+	RowRetainer     RowRetainer
 }
 
 // OfOptions returns the abilities of a sink's options, which may be nil.
@@ -147,6 +150,7 @@ func OfOptions(options sinks.Config) (can Options) {
 	can.PartlyProbed, _ = options.(sinks.PartlyProbed)
 	can.Rehearsable, _ = options.(Rehearsable)
 	can.Overridable, _ = options.(Overridable)
+	can.RowRetainer, _ = options.(RowRetainer)
 	return can
 }
 

@@ -56,6 +56,9 @@ type Goal struct {
 	// InRaw returns the offsets whose rows raw can reproduce. Raw grows, so call it after reading the destination.
 	// It is safe for concurrent use.
 	InRaw func(context.Context, sinks.Partition) (sinks.SpanSet, error)
+	// Expired returns the offset below which the option retain deletes the sink's own rows. Those that are left are no
+	// loss. It may be nil, and is safe for concurrent use.
+	Expired func(sinks.Partition) int64
 	// AllowLoss permits discarding what Condition.Losses lists.
 	AllowLoss bool
 	// Whole means that all rows will be rewritten for an edit, so a replacement costs no more.
@@ -82,6 +85,14 @@ func (g *Goal) Rekeys(partitions []sinks.Partition) bool {
 		return found
 	}
 	return g.Rekeyed && (len(g.RekeyedTopics) == 0 || slices.ContainsFunc(partitions, listed))
+}
+
+// Unexpired returns some offsets of a partition without those below Expired.
+func (g *Goal) Unexpired(p sinks.Partition, offsets sinks.SpanSet) sinks.SpanSet {
+	if g.Expired == nil {
+		return offsets
+	}
+	return offsets.Difference(record.NewSpanSet(record.Span{To: g.Expired(p)}))
 }
 
 // Condition is the result of an inspection. Its texts are clauses for users, such as "2 files are missing".

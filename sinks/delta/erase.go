@@ -25,6 +25,16 @@ func (s *scan) CheckDelete() error { return s.view.checkDelete() }
 
 // Remove implements lakehouse.Version.
 func (s *scan) Remove(ctx context.Context, matches []tablesink.Match, plan *upsert.Plan) error {
+	return s.removeRows(ctx, erasesRows, matches, plan)
+}
+
+// Expire implements lakehouse.Version.
+func (s *scan) Expire(ctx context.Context, matches []tablesink.Match) error {
+	return s.removeRows(ctx, expiresRows, matches, nil)
+}
+
+// removeRows replaces files by copies without their matching rows. plan may be nil.
+func (s *scan) removeRows(ctx context.Context, effect rowEffect, matches []tablesink.Match, plan *upsert.Plan) error {
 	u := s.view.newUpload()
 	defer u.abandon()
 	var old []*txlog.Add
@@ -42,7 +52,7 @@ func (s *scan) Remove(ctx context.Context, matches []tablesink.Match, plan *upse
 			return err
 		}
 	}
-	return s.replace(ctx, old, u, true)
+	return s.replace(ctx, old, u, effect)
 }
 
 // FinishErasure implements lakehouse.Version. The replaced files and the table's history are left to Sweep.

@@ -159,7 +159,7 @@ func (v *view) merge(ctx context.Context, groups [][]*txlog.Add) (err error) {
 		}
 		hidden = hidden[len(files):]
 	}
-	return s.replace(ctx, s.adds, u, false)
+	return s.replace(ctx, s.adds, u, keepsRows)
 }
 
 // retention returns how long files are kept after their removal.

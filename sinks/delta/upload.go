@@ -211,8 +211,17 @@ func (u *upload) addCopy(ctx context.Context, files []*txlog.Add, drop [][]int64
 	})
 }
 
-// replace commits an upload in place of files of the scanned version. The rows stay the same unless it erases some.
-func (s *scan) replace(ctx context.Context, old []*txlog.Add, u *upload, erases bool) error {
+// rowEffect says what a replacement of files does to their rows.
+type rowEffect int
+
+const (
+	keepsRows   rowEffect = iota
+	expiresRows           // earlier versions may keep the rows
+	erasesRows            // the next sweep must delete the earlier versions
+)
+
+// replace commits an upload in place of files of the scanned version.
+func (s *scan) replace(ctx context.Context, old []*txlog.Add, u *upload, effect rowEffect) error {
 	return s.view.transact(ctx, func(v *view) (*change, error) {
 		if u.done() {
 			return nil, nil
@@ -221,11 +230,14 @@ func (s *scan) replace(ctx context.Context, old []*txlog.Add, u *upload, erases 
 			return nil, lakehouse.ErrReplaced
 		}
 		c := &change{operation: "OPTIMIZE", rearranges: true, upload: u}
-		if erases {
-			c.operation, c.rearranges, c.txns = "DELETE", false, map[string]int64{erasedApp: v.state.Version + 1}
+		if effect != keepsRows {
+			c = &change{operation: "DELETE", upload: u}
 			if err := v.checkDelete(); err != nil {
 				return nil, err
 			}
+		}
+		if effect == erasesRows {
+			c.txns = map[string]int64{erasedApp: v.state.Version + 1}
 		}
 		for _, a := range old {
 			live := v.state.Live(a)

@@ -117,7 +117,7 @@ func (s *scan) compactGroups(ctx context.Context, groups [][]snapshots.Entry) er
 	if len(replaced) == 0 {
 		return nil
 	}
-	return s.replace(ctx, "replace", replaced, u, nil)
+	return s.replace(ctx, snapshots.Edit{Operation: "replace"}, replaced, u, nil)
 }
 
 // merge stores one file for each Parquet schema that several of the files have, or one with hidden rows, and

@@ -38,6 +38,7 @@ type Config struct {
 	AllowMerges      bool             `yaml:"allow_merges" default:"false" example:"#true" doc:"With keep: latest, records with different keys or topics are meant to replace each other's rows, and times in a key may be cut to microseconds. Otherwise the sink counts such rows and warns, or blocks the topic if it can tell in advance."`
 	PartitionBy      []string         `yaml:"partition_by" default:"" example:"#[day(__kafka_timestamp)]" doc:"Partitioning of a table that the sink creates: columns, or the transforms year, month, day, hour, bucket and truncate. An existing table keeps its own until twgd apply."`
 	Overrides        override.Rules   `yaml:"overrides" example:"#" doc:"With a table per topic, gives the tables that match a pattern their own partition_by or key. The first match applies."`
+	Retain           config.Duration  `yaml:"retain" default:"0s" example:"#90d" doc:"Retention period for rows; 0s keeps them forever. A row is deleted once its record and all earlier records of its partition are older than this. If the sink has rows, a new or shorter period takes effect only after twgd apply --allow-loss."`
 	Roll             RollConfig       `yaml:"roll" doc:"Commit thresholds. A snapshot is committed when any of them is reached."`
 	Compression      string           `yaml:"compression" default:"zstd" enum:"zstd|snappy|none" doc:"Compression codec of the data files."`
 	Snapshots        SnapshotsConfig  `yaml:"snapshots" doc:"Snapshot expiry."`
@@ -190,6 +191,9 @@ func (c *Config) RollAge() time.Duration { return time.Duration(c.Roll.Age) }
 func (c *Config) metadata() metacol.Policy {
 	return metacol.Policy{Metadata: c.Metadata, Position: c.MetadataPosition, Latest: c.KeepsLatest(), Stream: c.stream}
 }
+
+// RetainsRows returns the period of the option retain, or 0 if rows are kept forever.
+func (c *Config) RetainsRows() time.Duration { return time.Duration(c.Retain) }
 
 // Typed implements sinks.Config.
 func (c *Config) Typed() bool { return c.Rows == "typed" }

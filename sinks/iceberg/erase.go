@@ -48,6 +48,16 @@ func (s *scan) FinishErasure(ctx context.Context, e *lakehouse.Erasure) (err err
 
 // Remove implements lakehouse.Version.
 func (s *scan) Remove(ctx context.Context, found []tablesink.Match, plan *upsert.Plan) error {
+	return s.removeRows(ctx, snapshots.Edit{Operation: "overwrite", Erasure: true}, found, plan)
+}
+
+// Expire implements lakehouse.Version.
+func (s *scan) Expire(ctx context.Context, found []tablesink.Match) error {
+	return s.removeRows(ctx, snapshots.Edit{Operation: "overwrite"}, found, nil)
+}
+
+// removeRows commits an edit that replaces files by copies without their matching rows. plan may be nil.
+func (s *scan) removeRows(ctx context.Context, edit snapshots.Edit, found []tablesink.Match, plan *upsert.Plan) error {
 	matches := s.withEntries(found)
 	if err := s.track(ctx, matches); err != nil {
 		return err
@@ -58,7 +68,7 @@ func (s *scan) Remove(ctx context.Context, found []tablesink.Match, plan *upsert
 	gone := removal{}
 	for _, m := range matches {
 		index, err := s.rows.Index(ctx, fileOf(m.Entry), record.NewSpanSet(allOffsets))
-		if err == nil {
+		if err == nil && int64(len(m.drop)) != m.Rows {
 			err = u.addCopy(ctx, m.Entry, m.drop)
 		}
 		if err != nil {
@@ -78,7 +88,7 @@ func (s *scan) Remove(ctx context.Context, found []tablesink.Match, plan *upsert
 			return err
 		}
 	}
-	err := s.replace(ctx, "overwrite", replaced, u, gone)
+	err := s.replace(ctx, edit, replaced, u, gone)
 	if errors.Is(err, snapshots.ErrNotLive) {
 		return lakehouse.ErrReplaced
 	}

@@ -57,8 +57,8 @@ func (u *upload) addRewritten(ctx context.Context, inputs []datafile.Input, like
 // another commit has removed one of them, or may have changed which of its rows are deleted. With keep: latest,
 // further deletes are carried over instead.
 // gone is what the upload lacks after an erasure, and otherwise nil.
-func (s *scan) replace(ctx context.Context, operation string, old []snapshots.Entry, u *upload, gone removal) error {
-	edit, known := snapshots.Edit{Operation: operation, Erasure: gone != nil}, deletesOf(old, s.deletes)
+func (s *scan) replace(ctx context.Context, edit snapshots.Edit, old []snapshots.Entry, u *upload, gone removal) error {
+	known := deletesOf(old, s.deletes)
 	for _, e := range old {
 		edit.Remove = append(edit.Remove, e.Location)
 	}

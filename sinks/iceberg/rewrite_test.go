@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/stream-arrow/twgd/internal/iceberg/snapshots"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
@@ -164,7 +165,7 @@ func TestRewriteKeepsValuesOfOtherEngines(t *testing.T) {
 	defer spool.Close()
 	must(scan.download(t.Context(), scan.data[0], nil, spool))
 	must(0, u.add(t.Context(), "spark-", spool, datafile.Placement{Spec: scan.meta.Specs[0]}))
-	must(0, scan.replace(t.Context(), "replace", scan.data, u, nil))
+	must(0, scan.replace(t.Context(), snapshots.Edit{Operation: "replace"}, scan.data, u, nil))
 
 	const lost = "values in column remark"
 	l.blocked(l.try(l.replacement(s, noted(p, 0, 1, "note"))), lost)

@@ -266,6 +266,7 @@ type Config struct {
 	Deletes          string           `yaml:"deletes" default:"apply" enum:"apply|ignore" doc:"Whether tombstones and Debezium's deletes remove the row with keep: latest."`
 	AllowMerges      bool             `yaml:"allow_merges" default:"false" example:"#true" doc:"With keep: latest, records with different keys or topics are meant to replace each other's rows, and times in a key may be cut to microseconds. Otherwise the sink counts such rows and warns, or blocks the topic if it can tell in advance."`
 	NUL              string           `yaml:"nul" default:"reject" enum:"reject|replace" doc:"Handling of the character U+0000 in typed rows, which PostgreSQL cannot store in text or jsonb. reject: reject the record. replace: store U+FFFD instead."`
+	Retain           config.Duration  `yaml:"retain" default:"0s" example:"#90d" doc:"Retention period for rows; 0s keeps them forever. A row is deleted once its record and all earlier records of its partition are older than this. If the sink has rows, a new or shorter period takes effect only after twgd apply --allow-loss."`
 	MaxConnections   int              `yaml:"max_connections" default:"10" min:"3" max:"1000" doc:"Size of the connection pool on each node. All sinks with the same dsn, password_file and max_connections share one pool."`
 	Batch            BatchConfig      `yaml:"batch" doc:"Commit thresholds. A transaction is committed when either is reached."`
 
@@ -340,6 +341,9 @@ func (c *Config) RollAge() time.Duration { return 0 }
 func (c *Config) metadata() metacol.Policy {
 	return metacol.Policy{Metadata: c.Metadata, Position: c.MetadataPosition, Latest: c.KeepsLatest(), Stream: c.stream}
 }
+
+// RetainsRows returns the period of the option retain, or 0 if rows are kept forever.
+func (c *Config) RetainsRows() time.Duration { return time.Duration(c.Retain) }
 
 // Typed implements sinks.Config.
 func (c *Config) Typed() bool { return c.Rows == "typed" }

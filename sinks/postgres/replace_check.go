@@ -72,13 +72,15 @@ func (d *diagnosis) losses(ctx context.Context, ss *session) (_ []string, err er
 		}
 	}
 	sound, expired := map[[2]string]record.SpanSet{}, false
-	var from, to []string // the positions that have not expired
+	overdue := map[[2]string]record.SpanSet{} // own rows there are about to be deleted anyway
+	var from, to []string                     // the positions that have not expired
 	for _, p := range d.partitions {
 		inRaw, err := d.goal.InRaw(ctx, p)
 		if err != nil {
 			return nil, err
 		}
-		gone := d.Covered[p].Difference(inRaw)
+		gone := d.goal.Unexpired(p, d.Covered[p].Difference(inRaw))
+		overdue[[2]string{p.Topic, number(p)}] = d.Covered[p].Difference(inRaw).Difference(gone)
 		expired = expired || gone.Len() > 0
 		for _, s := range gone.Missing(record.Span{To: math.MaxInt64}) {
 			from, to = append(from, versionPosition(p, s.From)), append(to, versionPosition(p, s.To))
@@ -86,18 +88,20 @@ func (d *diagnosis) losses(ctx context.Context, ss *session) (_ []string, err er
 		inRaw.Union(sound[[2]string{p.Topic, number(p)}])
 		sound[[2]string{p.Topic, number(p)}] = inRaw
 	}
-	var topics, numbers, lasts, spans []string
+	var topics, numbers, lasts, spans, overdueSpans []string
 	for _, r := range ends {
 		if r[1] != nil && r[2] != nil {
 			topics, numbers, lasts = append(topics, string(r[0])), append(numbers, string(r[1])), append(lasts, string(r[2]))
 			spans = append(spans, formatSpans(sound[[2]string{string(r[0]), string(r[1])}]))
+			overdueSpans = append(overdueSpans, formatSpans(overdue[[2]string{string(r[0]), string(r[1])}]))
 		}
 	}
 	var n int64
 	if countable {
-		n, err = ss.number(ctx, sql("SELECT count(*) FROM "+t.name.sql()+" t LEFT JOIN unnest($1::text[], $2::bigint[], $3::bigint[], $4::text[]) r (topic, number, last, spans)"+
-			" ON (r.topic, r.number) = (t.__kafka_topic, t.__kafka_partition) WHERE (t.__kafka_offset > r.last OR t.__kafka_offset <@ ANY (r.spans::int8range[])) IS NOT TRUE",
-			array(topics), array(numbers), array(lasts), array(spans)))
+		n, err = ss.number(ctx, sql("SELECT count(*) FROM "+t.name.sql()+" t LEFT JOIN unnest($1::text[], $2::bigint[], $3::bigint[], $4::text[], $5::text[]) r (topic, number, last, spans, overdue)"+
+			" ON (r.topic, r.number) = (t.__kafka_topic, t.__kafka_partition) WHERE (t.__kafka_offset > r.last OR t.__kafka_offset <@ ANY (r.spans::int8range[])"+
+			" OR t.__kafka_offset <@ ANY (r.overdue::int8range[]) AND "+ownIDSQL("t", d.has(names[colID]))+") IS NOT TRUE",
+			array(topics), array(numbers), array(lasts), array(spans), array(overdueSpans)))
 	}
 	switch twins := len(sound) < len(d.partitions); {
 	case n > 0:

@@ -21,6 +21,7 @@ type Sink interface {
 	ability.Migrator
 	ability.Repairer
 	ability.Replacer
+	ability.RowExpirer
 	sinks.Sink
 	sinks.BulkEraser
 	sinks.BulkRewriter

@@ -43,7 +43,7 @@ func (r *repair) reach(ctx context.Context) (reach, error) {
 	}
 	expired := map[record.Partition]sinks.Sought{}
 	for p, set := range r.survey.Covered {
-		expired[p] = sinks.Sought{Offsets: set.Difference(inRaw[p])}
+		expired[p] = sinks.Sought{Offsets: r.goal.Unexpired(p, set.Difference(inRaw[p]))}
 		exclude(p, expired[p].Offsets)
 	}
 	if out.outside.Len() > 0 && r.survey.Columns.Has(datafile.Unchanged) {

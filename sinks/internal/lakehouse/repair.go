@@ -258,7 +258,11 @@ func (r *repair) describe(ctx context.Context, c *ability.Condition, prefix stri
 		add(&c.Chores, "the files of an abandoned replacement are deleted")
 	}
 	if c.Replace && r.older != nil {
-		rows, err := r.countCarried(ctx, r.survey, r.older, math.MaxInt64)
+		staying := tablesink.Spans{}
+		for p, offsets := range r.older {
+			staying[p] = r.goal.Unexpired(p, offsets)
+		}
+		rows, err := r.countCarried(ctx, r.survey, staying, math.MaxInt64)
 		if err != nil {
 			return err
 		}

@@ -70,6 +70,8 @@ type Version interface {
 	// Remove commits copies of files without their matching rows, or returns ErrReplaced. If plan is not nil, the
 	// commit also adds its rows, and its deleted keys must be committed first.
 	Remove(ctx context.Context, matches []tablesink.Match, plan *upsert.Plan) error
+	// Expire is Remove for rows that may stay in earlier versions, so it leaves no work for a later erasure.
+	Expire(ctx context.Context, matches []tablesink.Match) error
 	// FinishErasure is called once no data file of the version has a selected row, even if none was removed.
 	FinishErasure(context.Context, *Erasure) error
 }

@@ -26,7 +26,8 @@ func Run(t *testing.T, start func(*testing.T) Fixture) {
 		})
 	}
 	for name, scenario := range map[string]func(*Table){"Forms": forms, "OtherStream": otherStream, "TablePerTopic": tablePerTopic, "LostUnchangedValues": lostUnchangedValues,
-		"ErasedKeysStayDeleted": erasedKeysStayDeleted, "ErasedKeysOutlastANewKey": erasedKeysOutlastANewKey} {
+		"ErasedKeysStayDeleted": erasedKeysStayDeleted, "ErasedKeysOutlastANewKey": erasedKeysOutlastANewKey, "Expiry": expiry,
+		"ExpiryOfARecreatedTopic": expiryOfARecreatedTopic, "ExpiryBesideAnotherSink": expiryBesideAnotherSink, "OverdueRowsAreNoLoss": overdueRowsAreNoLoss} {
 		t.Run(name, func(t *testing.T) { scenario(New(t, start(t))) })
 	}
 }

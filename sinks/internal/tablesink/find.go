@@ -211,6 +211,14 @@ func (v Finder) HasForeignID(g *file.RowGroupReader) (func(parquetfile.RowAt) bo
 	return func(row parquetfile.RowAt) bool { return record.IsForeignID(stored[row.Index]) }, err
 }
 
+// HasOwnID is the RowTest for the rows that have a record id, unless another program has made it up.
+func (v Finder) HasOwnID(g *file.RowGroupReader) (func(parquetfile.RowAt) bool, error) {
+	stored, err := v.recordIDs(g)
+	return func(row parquetfile.RowAt) bool {
+		return stored[row.Index] != record.ID{} && !record.IsForeignID(stored[row.Index])
+	}, err
+}
+
 // identities has what tells the rows of some records from others at their offsets.
 type identities struct {
 	ids       map[record.ID]bool

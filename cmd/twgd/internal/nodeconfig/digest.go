@@ -36,6 +36,9 @@ var laterDefaults = map[string]string{
 	"decode.value.debezium_types": "logical",
 	"sinks.iceberg.overrides":     "[]",
 	"sinks.delta.overrides":       "[]",
+	"sinks.iceberg.retain":        "0s",
+	"sinks.delta.retain":          "0s",
+	"sinks.postgres.retain":       "0s",
 }
 
 // location matches the options whose URL has connection settings in its query.

@@ -28,9 +28,9 @@ type abilities struct {
 
 const (
 	anyOptions   = "Completer Deriving "
-	tableOptions = anyOptions + "Folder Keyed ValueKeyed Rehearsable "
+	tableOptions = anyOptions + "Folder Keyed ValueKeyed Rehearsable RowRetainer "
 	fileSink     = "Preflighter Spot Tailer Expirer Inventory RowReader ParallelReader FileRewriter Eraser CopyFinder CopySearcher VersionReporter Repairer Converter Remover IDOmitter "
-	tableSink    = "Preflighter Inventory Selective Typer RowChecker RowReader TableRewriter Eraser Folder TopicBlocker RepeatedRewriter TableIdentifier Repairer Replacer Migrator Remover IDOmitter "
+	tableSink    = "Preflighter Inventory Selective Typer RowChecker RowReader TableRewriter Eraser Folder TopicBlocker RepeatedRewriter TableIdentifier Repairer Replacer Migrator Remover IDOmitter RowExpirer "
 	postgresSink = tableSink + "Linked AccessChecker Waiter SourceTyper "
 	lakeSink     = tableSink + "Maintainer Divider RowScanner Digester BulkRewriter BulkEraser Sweeper VersionReporter Snapshotter KeyChecker KeyFinder Rereader CommitSharer "
 	brokerSink   = "Warner AccessChecker PartlyProbed "
