@@ -217,6 +217,10 @@ func (s *Config) checkLatest(d *config.File, path string) {
 			d.Problem(fmt.Sprintf("%s.sinks[%d].expect_rows_for", path, i), config.Problem{
 				Text: "needs a raw store, and a sink without keep: latest, whose rows can depend on records of any age; remove it"})
 		}
+		if ability.RowRetention(k.Options) > 0 && (sinks.KeepsLatest(k.Options) || s.Sole()) {
+			d.Problem(fmt.Sprintf("%s.sinks[%d].%s.retain", path, i, k.Kind), config.Problem{
+				Text: "needs a raw store, and a sink without keep: latest, whose rows can depend on records of any age; remove it"})
+		}
 		if c, ok := k.Options.(interface{ NeedsDefinitions() bool }); ok && c.NeedsDefinitions() && s.definitions(nil) == nil {
 			d.Problem(fmt.Sprintf("%s.sinks[%d].%s.columns", path, i, k.Kind), config.Problem{Text: "source needs a postgres source; remove this key"})
 		}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -138,7 +139,8 @@ func (s *RawReader) Audit(ctx context.Context, o audit.Options) (_ audit.Report,
 		pending := stored.EditOf(k).Pending()
 		o.Sinks = append(o.Sinks, audit.Sink{Name: c.Name, Deadline: time.Duration(c.Deadline), Sink: sink,
 			Ranges: s.Config.ranges(s.Bucket, s.Raw, sink, c.Name), WriteOnly: sink.Traits().WriteOnly, Table: table,
-			ExpectRowsFor: time.Duration(c.ExpectRowsFor), Settings: k.Settings.Digest(), Edited: k.Kept || pending, AwaitsApply: pending})
+			ExpectRowsFor: time.Duration(c.ExpectRowsFor), Retain: ability.RowRetention(c.Options),
+			Settings: k.Settings.Digest(), Edited: k.Kept || pending, AwaitsApply: pending})
 	}
 	report, err := audit.Run(ctx, o)
 	for _, k := range o.Sinks {

@@ -340,6 +340,7 @@ func (s *Stream) addSinks(st *Status, o *openStream) {
 			st.Sinks[i].Tables = laneTables(l, held)
 		}
 		st.Sinks[i].Rejecting = o.rejects.recent.of(l.Name(), time.Now())
+		st.Sinks[i].Warnings = slices.Concat(st.Sinks[i].Warnings, o.expiries[i].warnings())
 		st.Sinks[i].Merged = l.Totals().Merged
 		st.Sinks[i].SinkGaps = s.sinkGaps(o, i, st)
 		st.Sinks[i].Audit = s.auditStatus(o, l.Name())

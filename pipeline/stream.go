@@ -178,6 +178,11 @@ func (s *Stream) move(ctx context.Context, o *openStream) error {
 	if s.opt.Ingest {
 		guard.Go(ctx, &running, func() { s.retain(recovering, o) })
 		guard.Go(ctx, &running, func() { s.expire(recovering, o) })
+		for _, e := range o.expiries {
+			if e != nil {
+				guard.Go(ctx, &running, func() { s.expireRows(recovering, o, e) })
+			}
+		}
 		guard.Go(ctx, &running, func() { o.forgetter.Run(recovering) })
 		guard.Go(ctx, &running, func() { s.balance(recovering, o) })
 	}

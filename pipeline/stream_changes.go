@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/objstore"
@@ -53,6 +54,9 @@ func (s *Config) forwardSettings() change.Settings {
 		all[path] = c.Kind
 		all.AddForward(change.OfSink, path+".", reflect.ValueOf(c))
 		all.AddForward(change.OfSink, path+".", reflect.ValueOf(c.Options))
+		if ability.RowRetention(c.Options) > 0 { // it has a step of its own
+			delete(all, path+".retain")
+		}
 	}
 	return all
 }
@@ -136,6 +140,9 @@ func (s *Stream) recordSettings(ctx context.Context, o *openStream) error {
 		k := &f.Sinks[i]
 		if o.session.Waits(k.Name) {
 			continue
+		}
+		if err := s.recordRetention(ctx, o, k); err != nil {
+			return err
 		}
 		if err := s.cfg.recordPlace(ctx, o.bucket, &s.cfg.Sinks[i]); err != nil {
 			return err

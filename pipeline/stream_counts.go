@@ -7,6 +7,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/internal/expiry"
 	"github.com/stream-arrow/twgd/pipeline/internal/proof"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/raw"
@@ -15,7 +16,8 @@ import (
 // countTime limits how long reading raw, or asking one sink, delays the retention of a partition.
 const countTime = 30 * time.Second
 
-// storeCounts records how many rows the sinks should have in a span that retention is about to delete.
+// storeCounts records how many rows the sinks should have in a span that retention is about to delete, and
+// how old its records are.
 func (s *Stream) storeCounts(ctx context.Context, o *openStream, p record.Partition, span record.Span) error {
 	counted := map[string]sinks.Sink{}
 	for i, sink := range o.sinks {
@@ -23,7 +25,8 @@ func (s *Stream) storeCounts(ctx context.Context, o *openStream, p record.Partit
 			counted[o.lanes[i].Name()] = sink
 		}
 	}
-	if _, audited := s.cfg.auditSchedule(); !audited || len(counted) == 0 || span.Empty() {
+	_, audited := s.cfg.auditSchedule()
+	if !audited && !s.cfg.expiresRows() || len(counted) == 0 || span.Empty() {
 		return nil
 	}
 	store := proof.Store{Bucket: o.bucket, Stream: o.name}
@@ -55,8 +58,11 @@ func (s *Stream) storeCounts(ctx context.Context, o *openStream, p record.Partit
 
 // countRows completes a count, and may shorten its span. It omits the erased records even if they still exist.
 func (s *Stream) countRows(ctx context.Context, o *openStream, p record.Partition, c *proof.Count, counted map[string]sinks.Sink, erased record.SpanSet) error {
-	read, records, err := o.countRecords(ctx, p, c.Span, erased)
+	read, records, newest, err := o.countRecords(ctx, p, c.Span, erased)
 	if err != nil {
+		return err
+	}
+	if c.Newest, err = o.newestTime(ctx, p, read, newest); err != nil {
 		return err
 	}
 	c.Span = read
@@ -75,8 +81,21 @@ func (s *Stream) countRows(ctx context.Context, o *openStream, p record.Partitio
 	return nil
 }
 
+// newestTime returns proof.Count.Newest for a span, given its latest expiry.Timestamp, which is zero if it has no records.
+func (o *openStream) newestTime(ctx context.Context, p record.Partition, span record.Span, timestamp time.Time) (time.Time, error) {
+	stored, ok, err := o.raw.Written(ctx, p, span.To-1)
+	switch {
+	case !ok || err != nil:
+		return time.Time{}, err
+	case !timestamp.IsZero() && timestamp.Before(stored):
+		return timestamp.UTC(), nil
+	}
+	return stored.UTC(), nil
+}
+
 // countRecords counts the records that are neither duplicates nor erased, in as much of a span as it can read in time.
-func (o *openStream) countRecords(ctx context.Context, p record.Partition, span record.Span, erased record.SpanSet) (read record.Span, records int64, _ error) {
+// It also returns the latest expiry.Timestamp of all records.
+func (o *openStream) countRecords(ctx context.Context, p record.Partition, span record.Span, erased record.SpanSet) (read record.Span, records int64, newest time.Time, _ error) {
 	isKept := func(offset int64) bool { return !erased.Overlaps(record.Span{From: offset, To: offset + 1}) }
 	limited, cancel := context.WithTimeout(ctx, countTime)
 	defer cancel()
@@ -86,18 +105,21 @@ func (o *openStream) countRecords(ctx context.Context, p record.Partition, span 
 			if isKept(b.Records[i].Offset) {
 				records++
 			}
+			if t := expiry.Timestamp(&b.Records[i]); t.After(newest) {
+				newest = t
+			}
 		}
 		return limited.Err()
 	})
 	if err != nil && (read.Empty() || !errors.Is(err, context.DeadlineExceeded)) {
-		return read, 0, err
+		return read, 0, newest, err
 	}
 	err = o.raw.Duplicates().Each(ctx, p, read, func(d raw.Duplicate) {
 		if isKept(d.Offset) {
 			records--
 		}
 	})
-	return read, records, err
+	return read, records, newest, err
 }
 
 // countDerived asks the sink, because running its queries again would double their cost. It returns false if the sink

@@ -25,6 +25,9 @@ func (s *Stream) countLostRows(ctx context.Context, o *openStream, p record.Part
 	if traits := s.cfg.traitsOf(config); c.Rows[sink] >= records || traits.Filters || traits.Indexed {
 		return nil
 	}
+	if floor, err := s.cfg.floorsOf(o.bucket, sink).Highest(ctx, p); floor > c.From || err != nil { // audits ignore such a count
+		return err
+	}
 	tap := o.tables.Tap(sink)
 	ctx, cancel := context.WithTimeout(ctx, countTime)
 	defer cancel()

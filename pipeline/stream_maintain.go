@@ -52,6 +52,11 @@ func (s *Stream) maintain(ctx context.Context, o *openStream, p *LoadProgress) (
 	}
 	p.ErasureOpen = open
 	step("erasure", err)
+	for _, e := range o.expiries { // before raw's retention, while the records still tell their exact ages
+		if e != nil && e.lane.Status().Reason == "" {
+			step("row retention of sink "+e.lane.Name(), s.expiryRound(ctx, o, e))
+		}
+	}
 	if s.cfg.Raw.Retains() {
 		step("raw retention", s.trimRaw(ctx, o, o.raw.Quota(int64(s.cfg.Raw.RetainBytes))))
 	}

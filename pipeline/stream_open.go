@@ -67,6 +67,7 @@ type openStream struct {
 	pending atomic.Pointer[[]string] // see Status.Pending
 
 	forgetter *forget.Worker
+	expiries  []*rowExpiry     // in the order of sinks; nil for a sink whose rows do not expire
 	audits    *verdicts.Worker // nil if they are off
 	trimming  guard.LongLock   // held during a round of retention
 }
@@ -213,6 +214,7 @@ func (s *Stream) tryOpen(ctx context.Context) (_ *openStream, err error) {
 	})
 	s.openRecovery(o, exclusive)
 	o.forgetter = s.forgetter(o)
+	o.expiries = s.rowExpiries(o)
 	o.audits = s.auditWorker(o)
 	return o, nil
 }

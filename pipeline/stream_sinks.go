@@ -105,6 +105,9 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 		Values:       values, Table: o.tables.Tap(c.Name), NotDurable: c.relaxed, Misfits: o.misfits, Traces: s.opt.Traces,
 		SkipsIDs: sync.OnceValue(func() bool { return skipsIDs(o.sinks, values) }), Gate: gate, Session: o.session, Metrics: s.opt.Metrics.Lanes, Log: s.log,
 	}
+	if ability.RowExpirerOf(sink) != nil && !s.cfg.Sole() {
+		options.Duplicates = s.cfg.leaveOutExpired(o.bucket, c, options.Duplicates)
+	}
 	if traits.Ordered {
 		i := len(o.lanes)
 		options.Lent = func(ctx context.Context, p record.Partition) bool {

@@ -20,6 +20,9 @@ func Decide(f *Facts, o *Options) []Step {
 			steps = append(steps, Step{Kind: Inspect, Sink: k.Name, Text: "cannot be inspected", Blocked: k.Unreachable})
 			continue
 		}
+		if !f.IsNew(k) { // otherwise the node that first writes it stores the period
+			steps = append(steps, f.expire(k)...)
+		}
 		edit := f.EditOf(k)
 		// After the reload, a node would begin to fill a new sink with the old types.
 		if f.IsNew(k) && (!o.Nodes.Running || len(edit.Retyped) == 0) {

@@ -14,6 +14,7 @@ type Effect struct {
 	BeforeGuessed    bool  // the former query is not known, so each record counts as one row
 
 	Before, After int64 // rows
+	Lacking       int64 // of Before, those that the table does not have
 	Kept          int64 // records that have rows afterwards
 	Rejected      int64 // records that have rows now, and would be rejected
 	NoneLeft      bool  // no record in all of raw would have a row
@@ -72,8 +73,11 @@ func (e *Effect) addTo(s *Step) {
 	if e.Sampled == 0 || e.Untried != "" {
 		return
 	}
-	s.Rows = &RowCounts{Before: e.estimate(e.Before), After: e.estimate(e.After), Rejected: e.estimate(e.Rejected), Exact: e.exact()}
+	s.Rows = &RowCounts{Before: e.estimate(e.Before - e.Lacking), After: e.estimate(e.After), Rejected: e.estimate(e.Rejected), Exact: e.exact()}
 	s.Effects = append(s.Effects, e.describeRows())
+	if e.Lacking > 0 {
+		s.Effects = append(s.Effects, e.count(e.Lacking, "row")+" that the table lacks would come back; if old rows are deleted on purpose, first set the sink's retain")
+	}
 	if e.Rejected > 0 {
 		s.Effects = append(s.Effects, fmt.Sprintf("%s would be rejected (%s)", e.count(e.Rejected, "record"), e.Cause))
 	}
@@ -104,7 +108,7 @@ func (e *Effect) addTo(s *Step) {
 }
 
 func (e *Effect) describeRows() string {
-	text := fmt.Sprintf("%s -> %d", e.count(e.Before, "row"), e.estimate(e.After))
+	text := fmt.Sprintf("%s -> %d", e.count(e.Before-e.Lacking, "row"), e.estimate(e.After))
 	if e.BeforeGuessed {
 		text = e.count(e.After, "row") + " afterwards"
 	}

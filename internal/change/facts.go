@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/stream-arrow/twgd/internal/period"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -58,6 +59,7 @@ type Sink struct {
 	Settings Settings // as configured
 	Key      ValueKey
 	Rename   *topicname.Rules // its rename_topic, if it can have overrides
+	Keeps    time.Duration    // the configured period of a table sink's option retain, or 0
 	State
 
 	OtherQuery bool // a schedule gives another query to some of raw
@@ -87,7 +89,8 @@ type Destination struct {
 	// Affected names those of the tables that the inspection would rewrite.
 	Affected []string
 
-	Effect *Effect // nil unless its edit was tried
+	Effect   *Effect   // nil unless its edit was tried
+	Expiring *Expiring // nil unless a new or shorter period was tried
 }
 
 // Edit sums up how the configuration differs from that of a sink's rows.

@@ -18,6 +18,7 @@ const (
 	Rewrite = "rewrite" // write the rows of a sink again, in one pass
 	Keep    = "keep"    // accept that the existing rows of a sink do not follow an edit
 	Fill    = "fill"    // write the records that a sink has never had
+	Expire  = "expire"  // store another period of a table sink's option retain, and delete the rows that are older
 	Inspect = "inspect" // always blocked: a destination cannot be examined
 )
 

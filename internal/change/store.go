@@ -8,6 +8,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
 )
@@ -25,7 +26,8 @@ type State struct {
 	Kept     bool       // an apply has left rows as they were
 	Remains  Remains
 	Findings []Finding
-	Corrupt  []string // the keys of objects that cannot be read
+	Retain   time.Duration // the accepted period of the option retain, or 0
+	Corrupt  []string      // the keys of objects that cannot be read
 }
 
 // object is the form of all stored objects. Each has one of the fields after Version.
@@ -37,6 +39,7 @@ type object struct {
 	Remains  *Remains  `json:"remains,omitempty"`
 	Findings []Finding `json:"findings,omitempty"`
 	Place    string    `json:"place,omitempty"`
+	Retain   int64     `json:"retain_ms,omitempty"`
 }
 
 const (
@@ -74,13 +77,21 @@ func (s Store) Load(ctx context.Context, configured map[string]Settings) (map[st
 		sink := path.Base(path.Dir(e.Key))
 		if strings.HasPrefix(e.Key, s.folder("")) {
 			sink = ""
+		} else if name, ok := strings.CutPrefix(e.Key, s.retainFolder()); ok {
+			sink = strings.TrimSuffix(name, ".json")
 		} else if configured[sink] == nil {
 			continue
 		}
 		state := states[sink]
-		if e.Key == s.settingsKey(sink, configured[sink]) {
+		switch e.Key {
+		case s.settingsKey(sink, configured[sink]):
 			state.Written = append(state.Written, configured[sink])
-		} else if err := s.read(ctx, e.Key, &state); err != nil {
+		case s.retainKey(sink):
+			state.Retain, err = s.AcceptedRetention(ctx, sink)
+		default:
+			err = s.read(ctx, e.Key, &state)
+		}
+		if err != nil {
 			return nil, err
 		}
 		states[sink] = state
@@ -106,6 +117,8 @@ func (s Store) read(ctx context.Context, key string, into *State) error {
 		into.Written = append(into.Written, o.Settings)
 	case o.Remains != nil:
 		into.Remains = *o.Remains
+	case o.Retain > 0:
+		into.Retain = time.Duration(o.Retain) * time.Millisecond
 	case o.Edit != nil:
 		into.Begun = o.Edit
 	default:

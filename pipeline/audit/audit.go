@@ -59,6 +59,7 @@ type Sink struct {
 	Table     *Table // nil unless the sink takes a derived table
 
 	ExpectRowsFor time.Duration // rows of older records may have been deleted; 0 if none may
+	Retain        time.Duration // the configured period of a table sink's option retain, or 0
 	Settings      string        // identifies all that determines its rows; another value invalidates the checkpoint
 	Edited        bool          // it has rows that were written with other settings
 	AwaitsApply   bool          // and an apply has yet to rewrite them
@@ -250,6 +251,7 @@ func (a *auditor) gather(ctx context.Context) error {
 		return err
 	}
 	a.countExpired(ctx)
+	a.countOverdue(ctx)
 	if a.first != nil {
 		a.facts.source = a.first.facts.source
 		for _, r := range a.first.facts.Archived {
@@ -460,6 +462,9 @@ func (a *auditor) holdings(ctx context.Context) error {
 	a.examine(ctx)
 	for i := range a.Sinks {
 		if err := a.readCoverage(ctx, i); err != nil {
+			return err
+		}
+		if err := a.readFloors(ctx, i); err != nil {
 			return err
 		}
 	}

@@ -149,7 +149,7 @@ func (a *auditor) recount(ctx context.Context, f *PartitionFacts, i int, counts 
 	if err != nil {
 		return nil, err
 	}
-	a.readDeleted(ctx, i, f) // files may have expired since they were listed
+	a.rereadDeleted(ctx, i, f)
 	found := map[record.Span]int64{}
 	for n, s := range spans {
 		if !s.Overlaps(f.Sinks[i].Deleted) {
@@ -185,7 +185,7 @@ func (j *judge) expiredRows() {
 			j.leftRow(f.Partition, s.Name, e.left)
 			if e.missing > 0 {
 				j.found(f.Partition, oldRowsMissing, s.Name, &e.span, "sink %s is missing %s in %v of %v, which raw no longer has; restore them from a backup, "+
-					"or set the sink's expect_rows_for if old rows are deleted on purpose", s.Name, plural.Count(e.missing, "row"), e.span, f.Partition)
+					"or %s if old rows are deleted on purpose", s.Name, plural.Count(e.missing, "row"), e.span, f.Partition, s.adviceOnOldRows())
 			}
 		}
 	}

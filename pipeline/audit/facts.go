@@ -122,6 +122,7 @@ type SinkFacts struct {
 	rewriting    bool            // a rebuild has run during the audit
 	soundAtFirst bool            // this is a second look, for another sink
 
+	expiry *expiryFacts // nil unless its rows can expire
 	passes *tablePasses // nil unless it is a replica; a pointer keeps SinkFacts comparable
 }
 

@@ -59,7 +59,7 @@ type Report struct {
 type Finding struct {
 	// damage, gap, log, ahead, lost, missing, expired, rejected, rows_missing, rows_extra, uncounted, original_rejected,
 	// original_missing, earlier_rows, sink, reject_log, duplicate_log, topic, value, misfit, unreadable, query, absent_field,
-	// source_missing, source_changed, source_extra, old_rows_missing, erased_rows, foreign, unread, ignored, uncompared or unrepaired
+	// source_missing, source_changed, source_extra, old_rows_missing, erased_rows, overdue, foreign, unread, ignored, uncompared or unrepaired
 	Kind      string       `json:"kind"`
 	Topic     string       `json:"topic,omitempty"`
 	Partition *int32       `json:"partition,omitempty"`
@@ -142,6 +142,7 @@ func Judge(f Facts, r Rules) Report {
 	j.examinations()
 	j.openSuspects()
 	j.expiredRows()
+	j.overdueRows()
 	j.unread()
 	j.erasedOrMissing()
 	j.withholdUnproved()

@@ -348,7 +348,7 @@ func (a *auditor) countRows(ctx context.Context, f *PartitionFacts, i int, c *co
 			h.Uncount = reason(err)
 			return
 		}
-		a.readDeleted(ctx, i, f) // files may have expired since they were listed
+		a.rereadDeleted(ctx, i, f)
 		parts = slices.DeleteFunc(parts, func(r Rows) bool { return r.missing() > 0 && r.Overlaps(h.Deleted) })
 		h.Rows = append(h.Rows, parts...)
 	}

@@ -100,8 +100,8 @@ func (j *judge) remedies() {
 	if slices.Sort(names); len(names) > 0 {
 		j.note("to repair sink %s from raw%s, fix the cause and run:\n  %s", strings.Join(slices.Compact(names), " and sink "), caveat, j.command("apply"))
 	}
-	if slices.ContainsFunc(j.report.Findings, func(f Finding) bool { return f.Remedy != "" && j.lacksOldest(f) }) {
-		j.note("if old rows are deleted on purpose, set the sink's expect_rows_for instead")
+	if i := slices.IndexFunc(j.report.Findings, func(f Finding) bool { return f.Remedy != "" && j.lacksOldest(f) }); i >= 0 {
+		j.note("if old rows are deleted on purpose, %s instead", j.sinkNamed(j.report.Findings[i].Sink).adviceOnOldRows())
 	}
 	j.typeRemedy("misfit", "queries on a column miss the values that are only in _extra")
 	j.typeRemedy("null", "queries cannot see the values that do not fit a column")

@@ -24,6 +24,9 @@ func (a *auditor) findRepaired(ctx context.Context, f *PartitionFacts, i int) {
 	if h.excused().Rejected().Len() > 0 && !a.facts.inNode { // it reads all requests, which is too much for a background audit
 		h.noteErased(a.erasures.In(ctx, f.Partition))
 	}
+	if a.sinkFacts(i).expiry != nil { // the sink may have had their rows, and would have deleted them
+		h.excused().CloseRejects(record.NewSpanSet(record.Span{To: a.sinkFacts(i).expiry.Floor(f.Partition)}))
+	}
 	defer a.findDismissed(ctx, f, i) // last, because a rewrite may have given them rows
 	rejected := h.excused().Rejected()
 	if a.sinkFacts(i).hidesRows() && rejected.Len() > 0 {

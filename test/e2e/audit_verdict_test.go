@@ -135,7 +135,7 @@ func TestRepairLeavesOutRowsThatAreNoLongerExpected_Long(t *testing.T) {
 	l.load("b.ndjson", `{"id":4}`+"\n")
 	l.exec("delete from orders where id < 3")
 	harness.Must(t, os.Remove(l.dataFiles("lake")[0]))
-	l.audits(3, "--values", "set the sink's expect_rows_for")
+	l.audits(3, "--values", "set the sink's retain")
 	recent := func() *repairLoad {
 		for i := range sinks {
 			l.sinks[i] = fmt.Sprintf("{expect_rows_for: %ds, %s", int(time.Since(loaded).Seconds()), sinks[i][1:])

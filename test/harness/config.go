@@ -133,6 +133,7 @@ type Postgres struct {
 	Rows     string         `yaml:"rows,omitempty"`
 	Metadata string         `yaml:"metadata,omitempty"`
 	Keep     string         `yaml:"keep,omitempty"`
+	Retain   string         `yaml:"retain,omitempty"`
 	Key      []string       `yaml:"key,omitempty,flow"`
 	KeyFrom  string         `yaml:"key_from,omitempty"`
 	Deletes  string         `yaml:"deletes,omitempty"`

@@ -167,6 +167,8 @@ func (a *executor) run(ctx context.Context, s *change.Step) (outcome string, err
 		outcome, err = "existing rows were left as they are", a.keep(ctx, a.sink(s.Sink), s.Edit)
 	case change.Fill:
 		outcome, err = plural.Count(s.Records, "record")+" loaded", a.fill(ctx, []string{s.Sink})
+	case change.Expire:
+		return a.expire(ctx, a.sink(s.Sink))
 	case change.Retype, revisionKind: // Declare has done these
 		outcome = s.Text
 	}

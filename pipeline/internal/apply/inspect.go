@@ -134,6 +134,8 @@ func (r *rebuilder) newJob(ctx context.Context, partitions []record.Partition, r
 		Former: map[string]column.Type{}, Convert: r.converterFor,
 		Scratch: r.Bucket, ScratchPrefix: j.Stream + "/_rebuild/staged/" + c.Name + "/"}
 	j.Goal.RekeyedTopics = q.RekeyedTopics
+	j.Expiry = new(rowstate.Expiry)
+	j.Goal.Expired = j.Expiry.Deleting
 	for name, former := range q.Former {
 		j.Goal.Former[name] = typeNamed(former)
 	}
@@ -190,7 +192,14 @@ func (r *rebuilder) inspect(ctx context.Context) (found rebuild.Inspection, err 
 	if j.Expected, err = r.firstExpected(ctx, r.sink, r.partitions); err != nil {
 		return found, err
 	}
-	return r.inspectGroups(ctx)
+	if err := r.readExpiry(ctx); err != nil {
+		return found, err
+	}
+	found, err = r.inspectGroups(ctx)
+	if err != nil {
+		return found, err
+	}
+	return found, r.refuseExpiredReplica(ctx, &found)
 }
 
 // inspectJob examines the job's tables together, and sets its offsets.

@@ -136,6 +136,9 @@ func (s *Reader) gatherFacts(ctx context.Context, derived Tables, o *change.Opti
 		if err == nil {
 			err = s.findRelocations(ctx, f, i)
 		}
+		if err == nil && k.ShortensRetention() && o.Task == nil && !f.IsNew(k) {
+			k.Expiring = s.previewExpiry(ctx, i, f.Raw)
+		}
 		if err != nil {
 			k.Unreachable = ReasonOf(err)
 		}

@@ -46,6 +46,9 @@ func (r *rebuilder) run(ctx context.Context, found rebuild.Inspection) (err erro
 	} else if len(now.Requests) != len(r.erasures.Requests) { // the reader's caches may hold erased records
 		return permit.ErrForgetting
 	}
+	if err := r.readExpiry(ctx); err != nil { // no later floor takes effect while the lease is held
+		return err
+	}
 	if err := r.noteRewrite(ctx, true); err != nil {
 		return err
 	}

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/plural"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/pause"
+	"github.com/stream-arrow/twgd/pipeline/internal/rowstate"
 	"github.com/stream-arrow/twgd/pipeline/internal/unresolved"
 )
 
@@ -23,7 +25,7 @@ func (s *Reader) retrySteps(ctx context.Context, o *change.Options) (steps []cha
 	}
 	for i := range s.Config.Sinks {
 		c := &s.Config.Sinks[i]
-		open, err := s.retriable(ctx, c.Name, o)
+		open, err := s.retriable(ctx, c, o)
 		if errors.Is(err, errErasing) {
 			steps = append(steps, unretried(c.Name, err.Error(), nil))
 		} else if err != nil { // which must not prevent the other steps, since they may repair the cause
@@ -55,15 +57,16 @@ func unretried(sink, why string, err error) change.Step {
 		Run: func(context.Context) (string, error) { return why, err }}
 }
 
-// retriable returns the open rejects of a sink that are in raw and in the range.
-func (s *Reader) retriable(ctx context.Context, sink string, o *change.Options) (unresolved.Offsets, error) {
-	all, err := s.Rejects(ctx, sink)
+// retriable returns the open rejects of a sink that are in raw and in the range, and have not expired.
+func (s *Reader) retriable(ctx context.Context, c *SinkConfig, o *change.Options) (unresolved.Offsets, error) {
+	all, err := s.Rejects(ctx, c.Name)
 	if err != nil {
 		return nil, err
 	}
 	if err := s.resolveErased(ctx, all); err != nil {
 		return nil, err
 	}
+	expired := sync.OnceValues(func() (rowstate.Expiry, error) { return s.expiryOf(ctx, c) })
 	open := unresolved.Offsets{}
 	for p, r := range all {
 		if r.Open().Len() == 0 {
@@ -73,7 +76,11 @@ func (s *Reader) retriable(ctx context.Context, sink string, o *change.Options) 
 		if err != nil {
 			return nil, err
 		}
-		open.Add(p, r.Open().Within(span).Spans()...)
+		floors, err := expired()
+		if err != nil {
+			return nil, err
+		}
+		open.Add(p, r.Open().Within(rowstate.Retained(span, floors.Floor(p))).Spans()...)
 	}
 	return open, nil
 }

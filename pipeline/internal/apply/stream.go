@@ -33,10 +33,12 @@ type Config struct {
 	Shared  bool   // several nodes can run it at the same time
 	Strict  bool   // it has rollback: wait
 	Retains bool   // raw deletes old records
-	Source  sources.Config
-	Decode  *schema.Config
-	Window  int64 // offsets that are read together
-	Sinks   []SinkConfig
+	// RetainsFor is the age up to which raw keeps records, or 0 if their age does not matter.
+	RetainsFor time.Duration
+	Source     sources.Config
+	Decode     *schema.Config
+	Window     int64 // offsets that are read together
+	Sinks      []SinkConfig
 	Parts
 }
 
@@ -102,6 +104,7 @@ func (s *Config) StoredFacts(ctx context.Context, bucket objstore.Bucket, derive
 	f := &change.Facts{NoRaw: s.Sole, Forward: change.Forward{Settings: settings[change.WholeStream], State: states[change.WholeStream]}}
 	for _, c := range s.Sinks {
 		k := change.Sink{Name: c.Name, Typed: c.Options.Typed(), Settings: settings[c.Name], State: states[c.Name]}
+		k.Keeps = ability.RowRetention(c.Options)
 		k.Rename = ability.OverridesOf(c.Options).Rename
 		if err == nil {
 			k.Key, err = valueKeyOf(ctx, c.Options, &k, derived.Tap(c.Name).OrPlain(bucket, s.Name, c.Name))

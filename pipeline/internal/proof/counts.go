@@ -17,6 +17,9 @@ type Count struct {
 	Rows    map[string]int64 `json:"rows"`
 	// Omitted has the offsets of erased records, whose rows are not counted. Releases up to 0.4.0 do not store it.
 	Omitted []record.Span `json:"omitted,omitempty"`
+	// Newest is a time that no record in the span is younger than, for the expiry of rows. It is zero if that is not
+	// known. Releases up to 0.5.0 do not store it.
+	Newest time.Time `json:"newest,omitzero"`
 }
 
 // separateCounts is the number of counts from which on neighbors are merged.
@@ -38,6 +41,7 @@ func (s Store) Counts(ctx context.Context, p record.Partition) ([]Count, error) 
 func (s Store) AddCount(ctx context.Context, p record.Partition, all []Count, c Count) error {
 	if n := len(all); n >= separateCounts && all[n-1].continuedBy(c) {
 		all[n-1].To = c.To
+		all[n-1].Newest = newestOf(all[n-1].Newest, c.Newest)
 		all[n-1].Omitted = append(all[n-1].Omitted, c.Omitted...)
 		for sink, rows := range c.Rows {
 			all[n-1].Rows[sink] += rows
@@ -46,6 +50,17 @@ func (s Store) AddCount(ctx context.Context, p record.Partition, all []Count, c 
 		all = append(all, c)
 	}
 	return write(ctx, s.Bucket, s.countsKey(p), all)
+}
+
+// newestOf returns Count.Newest for two merged counts.
+func newestOf(a, b time.Time) time.Time {
+	switch {
+	case a.IsZero() || b.IsZero():
+		return time.Time{}
+	case a.After(b):
+		return a
+	}
+	return b
 }
 
 func (c Count) continuedBy(next Count) bool {

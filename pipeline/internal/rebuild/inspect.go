@@ -97,7 +97,7 @@ func (j *Job) ExpiredRows(ctx context.Context, found Inspection) (obstacles chan
 		inRaw, err := j.Reproducible(ctx, p)
 		expired := covered.Difference(inRaw)
 		expired.Union(found.Covered[p].Difference(inRaw))
-		return plan{partition: p, inRaw: inRaw, expired: expired}, err
+		return plan{partition: p, inRaw: inRaw, expired: j.Goal.Unexpired(p, expired)}, err
 	})
 	if err != nil {
 		return nil, err
@@ -130,7 +130,7 @@ func (j *Job) written(ctx context.Context) (Offsets, bool, error) {
 			return noted, err
 		}
 		inRaw, err := j.Reproducible(ctx, p)
-		if noted.Difference(inRaw).Len() > 0 {
+		if j.Goal.Unexpired(p, noted.Difference(inRaw)).Len() > 0 {
 			older.Store(true)
 		}
 		return noted.Intersection(inRaw), err

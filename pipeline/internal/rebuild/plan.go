@@ -122,23 +122,27 @@ func (j *Job) Coverage(ctx context.Context) (Offsets, error) {
 	return all, err
 }
 
-// records returns what raw has for the sink, from floor on. It is called after the sink was read, which is never ahead.
+// records returns what raw has for the sink, from floor on, without the offsets that have expired. It is called after the
+// sink was read, which is never ahead.
 func (j *Job) records(ctx context.Context, p record.Partition, floor int64) (rowstate.Records, error) {
-	return rowstate.Sink{Bucket: j.Bucket, Stream: j.Stream, Name: j.Name}.Records(ctx, j.Raw, p, floor)
+	return rowstate.Sink{Bucket: j.Bucket, Stream: j.Stream, Name: j.Name}.Records(ctx, j.Raw, p, max(floor, j.Expiry.Floor(p)))
 }
 
 // required returns the wanted offsets whose rows must not stay as they are.
 func (j *Job) required(p record.Partition) record.SpanSet {
 	if j.OnlyRepairs && len(j.found.Changes) == 0 {
-		return j.wanted(p).Difference(record.NewSpanSet(record.Span{To: j.Expected[p]}))
+		return j.wanted(p).Difference(record.NewSpanSet(record.Span{To: max(j.Expected[p], j.Expiry.Floor(p))}))
 	}
-	return j.wanted(p)
+	return j.Goal.Unexpired(p, j.wanted(p))
 }
 
 // outside says why the offsets of a partition other than these cannot be written.
 func (j *Job) outside(p record.Partition, inRaw fmt.Stringer) string {
 	if j.Expected[p] > 0 {
 		return fmt.Sprintf("offsets that are older than expect_rows_for, which leaves %v", inRaw)
+	}
+	if j.Expiry.Floor(p) > j.Expiry.Deleting(p) {
+		return fmt.Sprintf("offsets that are no longer in raw, or that an earlier period of retain has expired, which leaves %v", inRaw)
 	}
 	return fmt.Sprintf("offsets that are no longer in raw, which has %v", inRaw)
 }

@@ -55,6 +55,8 @@ type Job struct {
 	// that raw no longer has, except that they are no obstacle if OnlyRepairs is set.
 	Expected    map[record.Partition]int64
 	OnlyRepairs bool
+	// Expiry has the floors of the option retain, below which no row is written. The jobs of one sink share it. It may be nil.
+	Expiry *rowstate.Expiry
 
 	// Partial accepts that some rows are not rebuilt, and drops their misfit counts.
 	Partial bool

@@ -2,7 +2,9 @@ package rebuild
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/guard"
@@ -13,7 +15,7 @@ import (
 // stage loads a replacement of the sink's tables. A second round adds what the nodes have written during the first.
 func (r *run) stage(ctx context.Context) error {
 	err := r.lease.During(ctx, func(ctx context.Context) (err error) {
-		r.staged, err = ability.Of(r.Sink).Replacer.Stage(ctx, r.Goal, r.state.ID)
+		r.staged, err = ability.Of(r.Sink).Replacer.Stage(ctx, r.Goal, r.stageID())
 		return err
 	})
 	if err != nil {
@@ -43,6 +45,21 @@ func (r *run) stage(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// stageID identifies the replacement. It changes when a floor rises, because an interrupted replacement may have rows
+// that have expired since.
+func (r *run) stageID() string {
+	var floors []byte
+	for _, p := range r.Partitions {
+		if floor := r.Expiry.Floor(p); floor > 0 {
+			floors = fmt.Appendln(floors, p.Path(), floor)
+		}
+	}
+	if len(floors) == 0 {
+		return r.state.ID
+	}
+	return fmt.Sprintf("%.16x", sha256.Sum256(append(floors, r.state.ID...)))
 }
 
 // planStage returns what the replacement lacks of a partition.

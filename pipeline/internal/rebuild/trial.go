@@ -97,6 +97,9 @@ func (t *Trial) Run(ctx context.Context) (_ *change.Effect, refusal string, _ er
 	if err == nil {
 		err = t.count(ctx)
 	}
+	if err == nil {
+		t.effect.Lacking = t.lackingRows(ctx, sample)
+	}
 	if err != nil && sinks.KindOf(err) == sinks.Blocked {
 		return nil, err.Error(), nil
 	}

@@ -51,7 +51,7 @@ const (
 	// mostWithoutSpan limits the repairs of a topic whose offsets are unknown, since a rewritten file has a new name.
 	mostWithoutSpan = 3
 
-	returned = "the same rows were repaired before; remove the cause, or set the sink's expect_rows_for"
+	returned = "the same rows were repaired before; remove the cause, or set the sink's retain or expect_rows_for"
 	frequent = "tables or files were repaired several times before; remove the cause"
 )
 
