@@ -48,6 +48,7 @@ var howToSituations = map[string]func(*howTo){
 	"load-a-daily-export":    func(*howTo) {},
 	"receive-webhooks":       func(*howTo) {},
 	"replay-a-period":        (*howTo).loadThreeDays,
+	"keep-only-90-days":      (*howTo).loadOldAndNewVisits,
 	"change-kafka-clusters":  (*howTo).loadAndMirror,
 	"leave-kafka-connect":    (*howTo).runConnector,
 	"hand-over-offsets":      (*howTo).addClicks,
@@ -375,6 +376,17 @@ const howToValue = `{"id": %d, "amount": %d}`
 func (h *howTo) loadThreeDays() {
 	h.dsn = suite.Database(h)
 	h.topic(suite, "localhost:9092", "refunds", 6, howToValue)
+	h.loadConfigured()
+}
+
+func (h *howTo) loadOldAndNewVisits() {
+	suite.NeedsOurOwn(h, servers.EnvBrokers)
+	h.dsn = suite.Database(h)
+	h.substitute("localhost:9092", suite.Kafka.Brokers()[0])
+	producer := suite.Producer(h, suite.TopicNamed(h, "visits", 1, map[string]string{"retention.ms": "-1"}))
+	for i, days := range []int{400, 380, 2, 1} {
+		producer.Send(harness.Record{Timestamp: time.Now().AddDate(0, 0, -days).UnixMilli(), Value: fmt.Appendf(nil, `{"id": %d}`, i+1)})
+	}
 	h.loadConfigured()
 }
 
