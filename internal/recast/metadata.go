@@ -6,6 +6,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/datum"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/sinks"
 )
 
 // metadata is what a stored row says about its record.
@@ -15,9 +16,14 @@ type metadata struct {
 	tombstone bool
 }
 
-// newMetadata returns that of a row which has only its offset.
-func newMetadata(offset int64) metadata {
-	return metadata{Record: record.Record{Offset: offset, Timestamp: -1, TimestampType: record.TimestampNone, LeaderEpoch: -1, ProducerID: -1, ProducerEpoch: -1}}
+// newMetadata returns what is known of a row apart from its columns.
+func newMetadata(row sinks.StoredRow) metadata {
+	m := metadata{Record: record.Record{Offset: row.Offset, Timestamp: -1, TimestampType: record.TimestampNone, LeaderEpoch: -1, ProducerID: -1, ProducerEpoch: -1}}
+	if row.Timestamp > 0 {
+		m.Timestamp = row.Timestamp
+		m.TimestampType = record.TimestampCreate
+	}
+	return m
 }
 
 // IsMetadata reports whether a column describes the record, so that no shape has it.

@@ -106,7 +106,7 @@ func isNDJSON(l *sinks.RowLayout) bool { return strings.Contains(filepath.Base(l
 
 // split sets r.stored. It returns the row's metadata, and the values that have no column.
 func (r *Rows) split(row sinks.StoredRow) (m metadata, extra []datum.Value, err error) {
-	m = newMetadata(row.Offset)
+	m = newMetadata(row)
 	clear(r.stored)
 	for i, c := range row.Layout.Columns {
 		v := row.Values[i]

@@ -43,6 +43,7 @@ func (s *Sink) RewriteFile(ctx context.Context, p record.Partition, span record.
 	}
 	var old oldRows
 	erased := map[Period]int64{}
+	timestamps := map[string]int64{}
 	for _, e := range files {
 		n, err := old.read(ctx, s, e)
 		if err != nil {
@@ -50,6 +51,9 @@ func (s *Sink) RewriteFile(ctx context.Context, p record.Partition, span record.
 		}
 		if at, current := s.periodOf(p, e); current {
 			erased[at] = n
+			if at != undated {
+				timestamps[e.Key] = (at+1)*int64(s.by) - 1
+			}
 		} else {
 			old.formerKeys = append(old.formerKeys, e.Key)
 		}
@@ -67,7 +71,7 @@ func (s *Sink) RewriteFile(ctx context.Context, p record.Partition, span record.
 	case *load:
 		l.erased, w = erased[undated], &replacement{l}
 	}
-	return &rewrite{Writer: w, old: old, files: files, sink: s}, rows, nil
+	return &rewrite{Writer: w, old: old, files: files, sink: s, timestamps: timestamps}, rows, nil
 }
 
 // remains returns the files that a range still has, and whether it has a manifest.
@@ -159,6 +163,8 @@ type rewrite struct {
 	old   oldRows
 	files []Entry // that it replaces
 	sink  *Sink
+	// timestamps has a time within the period of each dated file, by its key. None is 0.
+	timestamps map[string]int64
 }
 
 // ReplacedID returns the id of the row that it overwrites at an offset.
@@ -176,10 +182,15 @@ func (r *rewrite) Replaced() (unreadable, foreign bool) {
 	return r.old.unreadable || slices.ContainsFunc(r.old.ids, storedID.unknown), r.old.foreign
 }
 
-// ReplacedRows yields the rows that it overwrites at some offsets, in their order.
+// ReplacedRows yields the rows that it overwrites at some offsets, in their order. With partition_by, the Timestamp of each
+// is within the period of its file. A row without a timestamp column would otherwise move to another file, and an
+// interruption between the two replacements would lose or double it.
 func (r *rewrite) ReplacedRows(ctx context.Context, offsets record.SpanSet) iter.Seq2[sinks.StoredRow, error] {
 	return func(yield func(sinks.StoredRow, error) bool) {
-		err := r.sink.format.MergeRows(ctx, r.files, nil, nil, offsets, func(row sinks.StoredRow) bool { return yield(row, nil) })
+		err := r.sink.format.MergeRows(ctx, r.files, nil, nil, offsets, func(row sinks.StoredRow) bool {
+			row.Timestamp = r.timestamps[row.Layout.File]
+			return yield(row, nil)
+		})
 		if err != nil {
 			yield(sinks.StoredRow{}, Classify("read the stored rows", err))
 		}
