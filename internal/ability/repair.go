@@ -44,6 +44,10 @@ type Goal struct {
 	Convert func(column.Field) (ValueConverter, error)
 	// Cleared names the columns whose values must be removed from all rows, including those older than raw.
 	Cleared []string
+	// Filled names the newly declared columns, which rows older than raw get from their column _extra. Former has them too.
+	Filled []string
+	// Mask, if not nil, must be applied to stored rows by Mend or by a replacement, unless Inspect sets Condition.Unmaskable.
+	Mask *Mask
 	// Obsolete names the fields that the sink has stored before it took a query, and that the query lacks.
 	Obsolete []string
 	// Reshaped means that from or unnest was added or removed.
@@ -108,6 +112,11 @@ type Condition struct {
 	Covered map[sinks.Partition]sinks.SpanSet
 	// Carried counts the rows that a replacement converts from their stored values, because raw cannot reproduce them.
 	Carried int64
+
+	// Unmaskable says why Goal.Mask cannot reach all rows.
+	Unmaskable string
+	// Masked means that some rows may already have Goal.Mask.
+	Masked bool
 
 	// LacksSought means that no row can have a value of a field in Goal.Sought, and that no column has to change.
 	// It is false if the sink cannot prove that.

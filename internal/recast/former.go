@@ -32,6 +32,15 @@ func (r *Rows) asFormer(v datum.Value, former, to column.Type, fromJSON bool) da
 		if ok {
 			return withPlainDigits(datum.OfFloat(datum.Float64, f))
 		}
+	default:
+		return asFormerScalar(v, former)
+	}
+	return v
+}
+
+// asFormerScalar is the part of asFormer that depends neither on the format of the file nor on the next type.
+func asFormerScalar(v datum.Value, former column.Type) datum.Value {
+	switch {
 	case v.Kind == datum.Number && former.Kind == column.Time:
 		micros, ok := timeOf(v, datum.Time)
 		if ok {

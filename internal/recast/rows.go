@@ -114,13 +114,11 @@ func (r *Rows) split(row sinks.StoredRow) (m metadata, extra []datum.Value, err 
 		switch {
 		case v.Kind == datum.Null, m.set(c.Name, v), slices.Contains(r.goal.Cleared, c.Name):
 		case c.Name == column.Extra:
-			if v.Kind != datum.Object {
-				v, err = datum.ParseJSON(v.Text)
+			members, err := membersOfExtra(v)
+			if err != nil {
+				return m, nil, err
 			}
-			if err != nil || v.Kind != datum.Object {
-				return m, nil, errors.New(column.Extra + " is not a JSON object")
-			}
-			extra = append(extra, v.Items...)
+			extra = append(extra, members...)
 		case hasColumn:
 			r.stored[at] = v
 		default:
@@ -128,6 +126,17 @@ func (r *Rows) split(row sinks.StoredRow) (m metadata, extra []datum.Value, err 
 		}
 	}
 	return m, slices.DeleteFunc(extra, func(v datum.Value) bool { return slices.Contains(r.goal.Cleared, v.Name) }), nil
+}
+
+// membersOfExtra returns the fields in a value of the column _extra, which is not null.
+func membersOfExtra(v datum.Value) (_ []datum.Value, err error) {
+	if v.Kind != datum.Object {
+		v, err = datum.ParseJSON(v.Text)
+	}
+	if err != nil || v.Kind != datum.Object {
+		return nil, errors.New(column.Extra + " is not a JSON object")
+	}
+	return v.Items, nil
 }
 
 // addValues appends a value to each column.

@@ -26,6 +26,9 @@ const (
 	repairedApp = appPrefix + "repaired" // the latest repair or replacement
 )
 
+// maskApp is the id of the txn action whose version is lakehouse.Survey.Mask.
+const maskApp = appPrefix + "mask"
+
 // feed is one source partition in one sink of a stream.
 type feed struct {
 	writer writer

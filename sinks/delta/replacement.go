@@ -129,14 +129,14 @@ func (t *table) AddRows(ctx context.Context, rows *tablesink.Part, foreign bool)
 }
 
 // Swap implements lakehouse.Table. Staged files that it does not commit are left to the vacuum.
-func (t *table) Swap(ctx context.Context, from lakehouse.Table, admit func(*lakehouse.Survey) error) error {
+func (t *table) Swap(ctx context.Context, from lakehouse.Table, mask int64, admit func(*lakehouse.Survey) error) error {
 	stage := from.(*table)
 	staged, err := stage.snapshot(ctx)
 	if err != nil {
 		return err
 	}
 	if t.deletedKeys != nil {
-		if err := t.deletedKeys.Swap(ctx, stage.deletedKeys, func(*lakehouse.Survey) error { return nil }); err != nil {
+		if err := t.deletedKeys.Swap(ctx, stage.deletedKeys, 0, func(*lakehouse.Survey) error { return nil }); err != nil {
 			return t.deletedKeys.wrap(err)
 		}
 	}
@@ -144,7 +144,11 @@ func (t *table) Swap(ctx context.Context, from lakehouse.Table, admit func(*lake
 		if err := admit(now.result); err != nil {
 			return nil, err
 		}
-		return now.replaceBy(staged)
+		c, err := now.replaceBy(staged)
+		if err == nil && mask != 0 {
+			c.txns[maskApp] = mask
+		}
+		return c, err
 	})
 	if err == nil {
 		_, err = t.snapshot(ctx)

@@ -119,6 +119,7 @@ func (v *view) survey(ctx context.Context) (*survey, error) {
 	s := &survey{view: v, adds: append(v.scan().adds, strays...)}
 	s.result = &lakehouse.Survey{Description: *v.LastSeen(), Surveyed: s, Rows: v.scanOf(s.adds, v.file).Scan,
 		Covered: v.offsets.coverage(w), Others: tablesink.Spans{}, Identity: fmt.Sprint(v.Identity(), v.state.Txn(repairedApp)),
+		Mask:         v.state.Txn(maskApp),
 		Terms:        v.options.Terms,
 		Repartitions: !v.awaitsPartitioning() && !v.PartitionedBy(v.options.Terms) && (len(v.options.Terms) > 0 || !v.UserDefined),
 		Damage:       lakehouse.DescribeLost("log file", v.log.Damage.Keys), Ruined: v.log.Damage.Holed || len(strays) > 0}

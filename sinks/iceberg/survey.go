@@ -26,6 +26,8 @@ import (
 const (
 	// repairedKey marks a snapshot that has repaired or replaced the table. As a property, it has the latest one's mark.
 	repairedKey = "twgd.repaired"
+	// maskProperty has lakehouse.Survey.Mask.
+	maskProperty = "twgd.mask"
 	// termsProperty has the partition_by that twgd has applied last. Another partitioning is then the user's choice.
 	termsProperty = "twgd.partition-by"
 )
@@ -84,6 +86,7 @@ func (v *view) survey(ctx context.Context, cache *snapshots.Cache) (*survey, err
 		Identity:     fmt.Sprint(v.meta.UUID, v.meta.Properties[repairedKey], v.meta.FormatVersion, v.meta.DefaultSortOrderID),
 		Terms:        v.options.Terms,
 		Repartitions: !mapping.Describes(v.options.Terms, v.meta.Schema(), spec) && !v.awaitsPartitioning() && v.meta.Properties[termsProperty] != v.options.TermsText()}
+	s.result.Mask, _ = strconv.ParseInt(v.meta.Properties[maskProperty], 10, 64) // most tables lack it
 	if err := s.readManifests(ctx); err != nil {
 		return nil, err
 	}

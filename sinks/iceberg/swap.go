@@ -164,14 +164,14 @@ func (t *table) AddRows(ctx context.Context, rows *tablesink.Part, foreign bool)
 }
 
 // Swap implements lakehouse.Table.
-func (t *table) Swap(ctx context.Context, from lakehouse.Table, admit func(*lakehouse.Survey) error) error {
+func (t *table) Swap(ctx context.Context, from lakehouse.Table, mask int64, admit func(*lakehouse.Survey) error) error {
 	stage, used := from.(*table), fileSet{}
 	if t.deletedKeys != nil {
-		if err := t.deletedKeys.swap(ctx, stage.deletedKeys, used, func(*lakehouse.Survey) error { return nil }); err != nil {
+		if err := t.deletedKeys.swap(ctx, stage.deletedKeys, used, 0, func(*lakehouse.Survey) error { return nil }); err != nil {
 			return fmt.Errorf("commit to table %s: %w", t.deletedKeys.name, err)
 		}
 	}
-	if err := t.swap(ctx, stage, used, admit); err != nil {
+	if err := t.swap(ctx, stage, used, mask, admit); err != nil {
 		return err
 	}
 	return t.DeleteStaged(ctx, func(location string) bool {
@@ -180,7 +180,7 @@ func (t *table) Swap(ctx context.Context, from lakehouse.Table, admit func(*lake
 }
 
 // swap commits the replacement of one table, and adds its files to used.
-func (t *table) swap(ctx context.Context, stage *table, used fileSet, admit func(*lakehouse.Survey) error) error {
+func (t *table) swap(ctx context.Context, stage *table, used fileSet, mask int64, admit func(*lakehouse.Survey) error) error {
 	v, err := stage.load(ctx)
 	if err != nil {
 		return err
@@ -201,6 +201,9 @@ func (t *table) swap(ctx context.Context, stage *table, used fileSet, admit func
 		for _, key := range now.writers() { // their rows are gone
 			edit.Summary[key] = coverage.Coverage{}.String()
 			change.SetProperty(key, edit.Summary[key])
+		}
+		if mask != 0 {
+			change.SetProperty(maskProperty, strconv.FormatInt(mask, 10))
 		}
 		next := *now.view
 		next.meta, edit.Adopt = change.Result(), &snapshots.Staged{Tree: staged.tree, Manifests: staged.readable}

@@ -54,7 +54,14 @@ func (r *reader) Footer() (_ *lake.Footer, err error) {
 	if r.footer.Span != r.span {
 		return nil, fmt.Errorf("the footer's offset range %v does not match the file name", r.footer.Span)
 	}
-	return (*lake.Footer)(&r.footer), nil
+	var mask int64
+	if text := r.MetaData().KeyValueMetadata().FindValue(keyMask); text != nil {
+		mask, err = strconv.ParseInt(*text, 10, 64)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("the footer has no valid %s", keyMask)
+	}
+	return new(r.footer.withMask(mask)), nil
 }
 
 // Form implements lake.File.
@@ -215,6 +222,9 @@ func describe(f lake.Footer, types typeSet) [][2]string {
 	if f.Erased > 0 {
 		keys = append(keys, [2]string{keyErased, strconv.FormatInt(f.Erased, 10)})
 	}
+	if f.Mask != 0 {
+		keys = append(keys, [2]string{keyMask, strconv.FormatInt(f.Mask, 10)})
+	}
 	return keys
 }
 
@@ -231,4 +241,5 @@ const (
 	keyNext       = "twgd.next"
 	keyRows       = "twgd.rows"
 	keyErased     = "twgd.erased"
+	keyMask       = "twgd.mask"
 )

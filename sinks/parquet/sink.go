@@ -97,7 +97,11 @@ type Footer struct {
 	Erased    int64 // rows that were removed after the file was written
 }
 
-func (f Footer) String() string { return lake.Footer(f).String() }
+func (f Footer) String() string { return f.withMask(0).String() }
+
+func (f Footer) withMask(id int64) lake.Footer {
+	return lake.Footer{Stream: f.Stream, Partition: f.Partition, Span: f.Span, Rows: f.Rows, Erased: f.Erased, Mask: id}
+}
 
 const suffix = ".parquet"
 

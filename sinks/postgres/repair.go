@@ -10,6 +10,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/shortname"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -91,6 +92,16 @@ func (r repairer) Inspect(ctx context.Context, g ability.Goal) (c ability.Condit
 			} else if err != nil {
 				d.Refusal = err.Error()
 			}
+		}
+		if d.exists() && g.Mask != nil {
+			if err := d.with(ctx, "inspect", d.checkMask); err != nil {
+				return c, err
+			}
+		}
+		c.Masked = c.Masked || d.Masked
+		c.Unmaskable = cmp.Or(c.Unmaskable, d.Unmaskable)
+		if c.Replace && g.Mask != nil {
+			c.Unmaskable = "the table must be replaced"
 		}
 		if !c.Replace { // a new stage replaces the others
 			c.Chores = append(c.Chores, d.Chores...)
@@ -301,8 +312,9 @@ func (d *diagnosis) compare() {
 		d.Replace, d.Changes = true, []string{fmt.Sprintf("table %s does not match the configured %s", t.name, option)}
 		return
 	}
-	if d.findDropped(); len(d.lacks) > 0 {
-		d.Replace, d.Damage = !d.has(names[colID]) && !t.metadata.NoID || t.metadata.NoID && !d.hasOffsets(), []string{fmt.Sprintf("table %s lacks %s", t.name, columnList(d.lacks))}
+	d.findDropped()
+	if dropped := slices.DeleteFunc(slices.Clone(d.lacks), d.isNewlyDeclared); len(dropped) > 0 {
+		d.Replace, d.Damage = !d.has(names[colID]) && !t.metadata.NoID || t.metadata.NoID && !d.hasOffsets(), []string{fmt.Sprintf("table %s lacks %s", t.name, columnList(dropped))}
 		if !o.Create || !t.owned {
 			d.Refusal = fmt.Sprintf("%s; have its owner run: %s;", d.Damage[0], addColumnsSQL(t, d.lacks))
 		}
@@ -318,6 +330,11 @@ func (d *diagnosis) compare() {
 	if len(d.unmarked()) > 0 {
 		d.Changes = []string{fmt.Sprintf("table %s now takes a query, and the columns of fields that it omits become null", t.name)}
 	}
+}
+
+// isNewlyDeclared reports whether a column that the table lacks is one that the goal fills. Its absence is no damage.
+func (d *diagnosis) isNewlyDeclared(c target) bool {
+	return slices.ContainsFunc(d.goal.Filled, func(field string) bool { return c.name == field || c.name == shortname.Of(field) })
 }
 
 // cleared returns the columns whose values the goal removes.
@@ -421,6 +438,12 @@ func (r repairer) Mend(ctx context.Context, g ability.Goal) error {
 		err = all[i].mend(ctx)
 		if err == nil && all[i].exists() && len(g.Cleared) > 0 {
 			err = all[i].with(ctx, "clear columns of", all[i].clear)
+		}
+		if err == nil && all[i].exists() && g.Mask != nil {
+			err = all[i].with(ctx, "mask the rows of", all[i].mask)
+		}
+		if err == nil && all[i].exists() && len(g.Filled) > 0 {
+			err = all[i].with(ctx, "fill columns of", all[i].fill)
 		}
 	}
 	return err

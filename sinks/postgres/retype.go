@@ -35,9 +35,7 @@ func (s *Sink) Retype(ctx context.Context, f column.Field) (statement string, er
 	}
 	change, _ := s.table().retyping(f)
 	err = s.exclusively(ctx, "alter "+change.table.name.String(), func(ss *session) (err error) {
-		if _, err := ss.batch(ctx, append(begin(ss.timeout), sql("SET LOCAL statement_timeout = 0"), sql("SET LOCAL row_security = off"),
-			sql("SET LOCAL extra_float_digits = 3"), sql("SET LOCAL TimeZone = 'UTC'"), sql("SET LOCAL DateStyle = 'ISO'"),
-			sql(exclusiveWait), sql("LOCK TABLE "+change.table.name.sql()), sql("SAVEPOINT _twg"))...); err != nil {
+		if _, err := ss.batch(ctx, append(beginConversion(ss.timeout), sql(exclusiveWait), sql("LOCK TABLE "+change.table.name.sql()), sql("SAVEPOINT _twg"))...); err != nil {
 			return err
 		}
 		statement, err = s.prepareRetype(ctx, ss, change, f)
@@ -117,7 +115,8 @@ type retyping struct {
 	field  string
 	to     string // SQL type
 
-	ofMisfits bool // the values to convert are those in the column _extra
+	source string // the SQL for the values to convert, as jsonb; empty for those of the column
+	where  string // the SQL condition for the rows whose values are converted; empty for all
 }
 
 // retyping returns false if the field has no column, or its column already has a suitable type.

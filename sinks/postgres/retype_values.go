@@ -2,9 +2,11 @@ package postgres
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
+	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
@@ -23,13 +25,20 @@ const (
 
 // jsonSQL is the column's value as a JSON record would have it.
 func (c retyping) jsonSQL() string {
-	if c.ofMisfits {
-		return "(_extra -> " + literal(c.field) + ")"
+	return cmp.Or(c.source, toJSONSQL(quote(c.column.name), c.column.sqlType))
+}
+
+// toJSONSQL converts an expression of an SQL type to the form that its value has in a JSON record.
+func toJSONSQL(expression, sqlType string) string {
+	if sqlType == "bytea" {
+		return `to_jsonb(replace(encode(` + expression + `, 'base64'), E'\n', ''))`
 	}
-	if c.column.sqlType == "bytea" {
-		return `to_jsonb(replace(encode(` + quote(c.column.name) + `, 'base64'), E'\n', ''))`
-	}
-	return "to_jsonb(" + quote(c.column.name) + ")"
+	return "to_jsonb(" + expression + ")"
+}
+
+// beginConversion begins a transaction that may take long, reaches all rows, and prints values exactly.
+func beginConversion(timeout time.Duration) []statement {
+	return append(beginErase(timeout), sql("SET LOCAL extra_float_digits = 3"), sql("SET LOCAL TimeZone = 'UTC'"), sql("SET LOCAL DateStyle = 'ISO'"))
 }
 
 // convertValues creates convertedTable and convertedFunc, and reports whether it knows that every value was converted. The caller
@@ -64,7 +73,8 @@ func (s *session) castValues(ctx context.Context, c retyping) error {
 
 // decodeValues fills convertedTable with the results of convert, and reports whether it has accepted every value.
 func (s *session) decodeValues(ctx context.Context, c retyping, kind column.Kind, convert ability.ValueConverter) (complete bool, _ error) {
-	err := s.exec(ctx, "DECLARE _twg_values NO SCROLL CURSOR FOR SELECT DISTINCT "+c.jsonSQL()+"::text FROM "+c.table.name.sql()+" WHERE "+c.jsonSQL()+" IS NOT NULL")
+	err := s.exec(ctx, "DECLARE _twg_values NO SCROLL CURSOR FOR SELECT DISTINCT "+c.jsonSQL()+"::text FROM "+c.table.name.sql()+
+		" WHERE "+c.jsonSQL()+" IS NOT NULL AND "+cmp.Or(c.where, "true"))
 	if err != nil {
 		return false, err
 	}
@@ -108,13 +118,13 @@ func (s *session) restoreMisfits(ctx context.Context, c retyping, kind column.Ki
 	if convert == nil || c.table.others[column.Extra].sqlType != "jsonb" {
 		return nil
 	}
-	c.ofMisfits = true
+	c.source = "(_extra -> " + literal(c.field) + ")"
 	if err := s.exec(ctx, dropConversions); err != nil {
 		return err
 	}
 	if _, err := s.convertValues(ctx, c, kind, convert); err != nil {
 		return err
 	}
-	return s.execLong(ctx, fmt.Sprintf("UPDATE %s SET %[2]s = _twg_new::%[6]s, _extra = nullif(_extra - %[3]s, '{}') FROM %s WHERE %[2]s IS NULL AND _twg_stored = %[5]s::text",
-		c.table.name.sql(), quote(c.column.name), literal(c.field), convertedTable, c.jsonSQL(), c.to))
+	return s.execLong(ctx, fmt.Sprintf("UPDATE %s SET %[2]s = _twg_new::%[6]s, _extra = nullif(_extra - %[3]s, '{}') FROM %s WHERE %[2]s IS NULL AND _twg_stored = %[5]s::text AND %[7]s",
+		c.table.name.sql(), quote(c.column.name), literal(c.field), convertedTable, c.jsonSQL(), c.to, cmp.Or(c.where, "true")))
 }

@@ -15,6 +15,7 @@ type Footer struct {
 	Span      record.Span
 	Rows      int64 // the sum over its row groups
 	Erased    int64 // rows that were removed after the file was written
+	Mask      int64 // the id of the ability.Mask that the rebuild of the file has applied, or 0
 }
 
 // unstated is Footer.Erased of a file without a footer. Such a Footer has only Span and Rows.
@@ -31,6 +32,7 @@ func (f Footer) standsFor(want Footer) bool {
 		return false
 	}
 	f.Rows, f.Erased = want.Rows, want.Erased
+	f.Mask = want.Mask
 	return f == want
 }
 

@@ -64,10 +64,40 @@ type Catalog interface {
 func (s *Sink) Inspect(ctx context.Context, g ability.Goal) (ability.Condition, error) {
 	c, _, err := s.inspect(ctx, g)
 	c.MergedInto = s.mergedInto
+	if g.Mask != nil && len(c.Changes) > 0 {
+		c.Unmaskable = c.Changes[0]
+	}
+	if g.Mask != nil && g.Mask.ID != 0 && err == nil {
+		c.Masked, err = s.hasMask(ctx, g)
+	}
 	if catalog, ok := s.format.(Catalog); ok && err == nil && c.Refusal == "" {
 		c.Chores, err = catalog.Retype(ctx, g, true)
 	}
 	return c, err
+}
+
+// errMasked ends a search at the first file that has a mask.
+var errMasked = errors.New("the file is masked")
+
+// hasMask reports whether a file may have the goal's mask. One that cannot be read may.
+func (s *Sink) hasMask(ctx context.Context, g ability.Goal) (bool, error) {
+	for _, p := range g.Partitions {
+		files, _, err := s.Files(ctx, p)
+		if err == nil {
+			err = guard.Metered(ctx, guard.Requests, files, s.openFile, func(_ Entry, f *ownFile) error {
+				if f.footer.Mask == g.Mask.ID {
+					return errMasked
+				}
+				return nil
+			})
+		}
+		if errors.Is(err, errMasked) || err != nil && sinks.KindOf(err) == sinks.Blocked {
+			return true, nil
+		} else if err != nil {
+			return false, err
+		}
+	}
+	return false, nil
 }
 
 // inspect also returns the files that a conversion would have to delete.
@@ -151,6 +181,9 @@ func (s *Sink) parseAnyKey(key string) (partition string, span record.Span, ok b
 // folder like a new one, and RewriteFile replaces files of any form.
 func (s *Sink) Mend(ctx context.Context, g ability.Goal) error {
 	s.Resumes = nil
+	if g.Mask != nil {
+		s.mask = g.Mask.ID
+	}
 	c, lost, err := s.inspect(ctx, g)
 	if catalog, ok := s.format.(Catalog); ok && err == nil {
 		_, err = catalog.Retype(ctx, g, false)

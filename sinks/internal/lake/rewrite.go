@@ -115,6 +115,7 @@ type oldRows struct {
 	ids                 []storedID // by offset; the id is zero in a file without ids
 	unreadable, foreign bool
 	formerKeys          []string // of files with another format or partitioning
+	maskedKeys          []string // of files that already have the sink's mask
 }
 
 // read adds the rows of a file, and returns the number of its erased rows. Only the store can make it fail.
@@ -124,6 +125,9 @@ func (o *oldRows) read(ctx context.Context, s *Sink, e Entry) (erased int64, _ e
 	if err == nil {
 		if footer, _ := f.Footer(); footer != nil { // a program that rewrites the file drops it
 			erased = footer.Erased
+			if s.mask != 0 && footer.Mask == s.mask {
+				o.maskedKeys = append(o.maskedKeys, e.Key)
+			}
 		}
 		err = f.Groups(func(g Group) error { o.add(g); return nil })
 		if added := o.ids[len(before.ids):]; slices.ContainsFunc(added, storedID.unknown) { // twgd gives ids to all rows of a file, or to none
@@ -181,6 +185,9 @@ func (r *rewrite) ReplacedID(offset int64) (record.ID, bool) {
 func (r *rewrite) Replaced() (unreadable, foreign bool) {
 	return r.old.unreadable || slices.ContainsFunc(r.old.ids, storedID.unknown), r.old.foreign
 }
+
+// IsMasked reports whether a file that it overwrites already has the mask that was given to Mend.
+func (r *rewrite) IsMasked(key string) bool { return slices.Contains(r.old.maskedKeys, key) }
 
 // ReplacedRows yields the rows that it overwrites at some offsets, in their order. With partition_by, the Timestamp of each
 // is within the period of its file. A row without a timestamp column would otherwise move to another file, and an

@@ -79,6 +79,8 @@ type Sink struct {
 
 	// conversion is nil unless this process converts the folder. It has the files of each range, in any form.
 	conversion *sync.Map // record.Partition → map[record.Span][]Entry
+	// mask is the id of the ability.Mask that this process applies, or 0. All files that it writes have the id.
+	mask int64
 
 	listing atomic.Pointer[listing] // see Examine
 

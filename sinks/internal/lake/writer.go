@@ -241,7 +241,7 @@ func (s *Sink) publishFile(ctx context.Context, key string, f encoded) (int64, e
 }
 
 func (l *load) footer() Footer {
-	return Footer{Stream: l.sink.options.Stream, Partition: l.partition, Span: l.span, Rows: l.rows(), Erased: l.erased}
+	return Footer{Stream: l.sink.options.Stream, Partition: l.partition, Span: l.span, Rows: l.rows(), Erased: l.erased, Mask: l.sink.mask}
 }
 
 // finish seals the file if it has rows.

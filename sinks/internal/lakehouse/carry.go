@@ -164,7 +164,7 @@ func (r *replacement) carry(ctx context.Context) error {
 	if _, err := r.currentStage(ctx); err != nil { // the rows get the columns that were seen last
 		return err
 	}
-	c := &carrier{replacement: r, shapes: map[string]*column.Shape{}}
+	c := &carrier{replacement: r, shapes: map[string]*column.Shape{}, masker: r.newMasker()}
 	c.begin()
 	defer func() { c.load.Discard() }()
 	for _, f := range r.survey.Rows.Files {
@@ -227,6 +227,7 @@ func (r *replacement) carryDeletedKeys(ctx context.Context) error {
 type carrier struct {
 	*replacement
 	shapes map[string]*column.Shape // by the names of their fields, so that equal files are merged
+	masker *recast.Masker
 
 	load    *tablesink.Load
 	foreign bool // another engine may have written rows of the load
@@ -255,7 +256,7 @@ func (c *carrier) addFile(ctx context.Context, f tablesink.File, found map[recor
 	c.rows = nil
 	for _, group := range groups {
 		c.foreign = c.foreign || f.Foreign
-		err := group(c.addRow)
+		err := group(func(p record.Partition, row sinks.StoredRow) error { return c.addRow(ctx, p, row) })
 		if err == nil {
 			err = c.flush()
 		}
@@ -270,7 +271,11 @@ func (c *carrier) addFile(ctx context.Context, f tablesink.File, found map[recor
 	return ctx.Err()
 }
 
-func (c *carrier) addRow(p record.Partition, row sinks.StoredRow) error {
+func (c *carrier) addRow(ctx context.Context, p record.Partition, row sinks.StoredRow) error {
+	row, err := c.masker.Apply(ctx, p, row)
+	if err != nil {
+		return err
+	}
 	if c.rows == nil {
 		c.rows = c.rowsFor(row.Layout, false)
 	} else if p != c.partition || c.rows.Full() {
@@ -279,7 +284,7 @@ func (c *carrier) addRow(p record.Partition, row sinks.StoredRow) error {
 		}
 	}
 	c.partition = p
-	err := c.rows.Add(row)
+	err = c.rows.Add(row)
 	if !errors.Is(err, recast.ErrNoExtra) {
 		return err
 	}
@@ -310,6 +315,16 @@ func (c *carrier) rowsFor(l *sinks.RowLayout, extra bool) *recast.Rows {
 				shape = recast.With(shape, c.asDeclared(f))
 				names = append(names, f.Name)
 			}
+		}
+	}
+	for _, name := range c.goal.Filled { // the file is older than the column
+		staged, exists := c.stage.Columns().Column(name)
+		if !extra || !exists || slices.Contains(names, name) {
+			continue
+		}
+		if f, known := fieldOf(staged, name); known {
+			shape = recast.With(shape, c.asDeclared(f))
+			names = append(names, name)
 		}
 	}
 	if extra {

@@ -93,7 +93,7 @@ func (r *repair) planLayout(ctx context.Context) (l Layout, err error) {
 	}
 	sameKey := !slices.ContainsFunc(l.converted, l.ofKey) && !slices.Contains(r.goal.Retyped, column.Key)
 	l.carries = sameForm && sameKey
-	l.concernsAll = len(l.converted)+len(l.required) > 0
+	l.concernsAll = len(l.converted)+len(l.required)+len(r.goal.Filled) > 0 || r.goal.Mask != nil
 	target, unfit := r.extend(have.WithColumns(kept, l.Reserved), shapes)
 	if unfit == nil {
 		unfit = r.checkMigrated(target)

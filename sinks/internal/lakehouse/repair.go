@@ -197,12 +197,15 @@ func (r *repair) losses(ctx context.Context, replace bool) ([]string, error) {
 
 // checkLosses fails if there are losses that the goal does not allow.
 func (r *repair) checkLosses(ctx context.Context, replace bool) error {
-	if r.goal.AllowLoss {
+	if r.goal.AllowLoss && r.goal.Mask == nil { // with a mask, the user has only allowed the loss of its original values
 		return nil
 	}
 	losses, err := r.losses(ctx, replace)
 	if len(losses) == 0 || err != nil {
 		return err
+	}
+	if r.goal.Mask != nil {
+		return fmt.Errorf("raw has deleted records that were still needed, or %w", ErrStale)
 	}
 	return tablesink.Blocked("it was left as it is, because %s; to discard those, run `twgd apply --allow-loss`", strings.Join(losses, ", and "))
 }
@@ -244,6 +247,7 @@ func (r *repair) describe(ctx context.Context, c *ability.Condition, prefix stri
 			*to = append(*to, prefix+text)
 		}
 	}
+	r.describeMask(c, losses)
 	add(&c.Losses, losses...)
 	add(&c.Damage, r.damage()...)
 	if c.Replace {

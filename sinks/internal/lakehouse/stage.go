@@ -275,7 +275,7 @@ func (r *replacement) swap(ctx context.Context) error {
 	if err := r.place.Bucket.Replace(ctx, r.place.Dir+swappingKey, nil); err != nil {
 		return err
 	}
-	if err := r.table.Swap(ctx, r.stage, func(now *Survey) error { return r.admit(ctx, now) }); err != nil {
+	if err := r.table.Swap(ctx, r.stage, r.maskID(), func(now *Survey) error { return r.admit(ctx, now) }); err != nil {
 		return err
 	}
 	return r.discard(ctx, r.place)

@@ -34,6 +34,8 @@ type Survey struct {
 	// Identity changes when a replacement that was staged for this version can no longer be committed, and after
 	// each Mend and Swap.
 	Identity string
+	// Mask is the id of the latest ability.Mask that a Swap has committed, or 0.
+	Mask int64
 	// Terms are the items of partition_by.
 	Terms []mapping.Term
 	// Repartitions means that the table's partitioning should follow partition_by, and does not.

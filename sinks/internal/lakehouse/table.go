@@ -45,8 +45,8 @@ type Table interface {
 	// that another engine may have written their rows.
 	AddRows(ctx context.Context, rows *tablesink.Part, foreign bool) error
 	// Swap gives the table the definition, rows and coverage of a replacement in one commit, after its deleted keys.
-	// That commit applies only to a version that admit has accepted.
-	Swap(ctx context.Context, stage Table, admit func(*Survey) error) error
+	// That commit applies only to a version that admit has accepted. Unless mask is 0, it becomes the table's Survey.Mask.
+	Swap(ctx context.Context, stage Table, mask int64, admit func(*Survey) error) error
 	// DeleteStaged deletes the data files for whose location staged returns true.
 	DeleteStaged(ctx context.Context, staged func(location string) bool) error
 
