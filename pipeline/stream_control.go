@@ -20,13 +20,9 @@ func (s *Stream) joinControl(ctx context.Context, o *openStream, exclusive bool)
 	if s.opt.Control == nil {
 		return nil
 	}
-	revisions := map[string]string{}
-	settings := s.cfg.settings(o.tables)
-	for _, sink := range s.cfg.SinkNames() {
-		revisions[sink], err = o.tables.Revision(ctx, settings[sink])
-		if err != nil {
-			return err
-		}
+	revisions, err := s.cfg.forApply().Revisions(ctx, o.bucket, o.tables)
+	if err != nil {
+		return err
 	}
 	o.session, err = control.Join(ctx, control.Options{
 		Store: control.Store{Bucket: o.bucket, Stream: s.cfg.Name}, Host: s.opt.Control, Node: s.opt.Node, ID: s.opt.client(), Revisions: revisions,

@@ -87,6 +87,7 @@ func (f *Facts) retypes(o *Options) (steps []Step) {
 
 func (f *Facts) keep(k *Sink, e Edit) Step {
 	s := Step{Kind: Keep, Sink: k.Name, Text: "only new rows follow the edit", Reasons: e.Reasons, Edit: e}
+	k.Left.addTo(&s)
 	if k.Reshaped || k.switchesTable() {
 		s.Meanwhile = sinkBlocked
 	}
@@ -158,7 +159,8 @@ func (f *Facts) rewrite(k *Sink, e Edit, o *Options) Step {
 		s.Blocked = "this edit concerns all rows; omit --from and --to"
 	case len(k.Obstacles) > 0 && e.Pending() && !ranged && !o.Partial:
 		s.Blocked = "some rows cannot follow the edit; to leave them as they are, add --partial"
-
+	case k.Masking != nil && !o.AllowLoss:
+		s.Blocked = "a mask of the rows older than raw cannot be undone; to mask them, add --allow-loss; to leave them as they are, add --partial"
 	}
 	if s.Optional && (s.Blocked != "" || len(s.Loss) > 0) {
 		return Step{}
@@ -169,7 +171,12 @@ func (f *Facts) rewrite(k *Sink, e Edit, o *Options) Step {
 // describeEffects adds what the edit of a step does to the rows.
 func (k *Sink) describeEffects(s *Step) {
 	k.Effect.addTo(s)
-	if k.Older && len(k.Losses) == 0 && len(s.Edit.Retyped)+len(s.Edit.Former) > 0 {
+	k.Masking.addTo(s)
+	k.Left.addTo(s)
+	if k.Older && s.Edit.Converts && len(s.Edit.Filled) > 0 && len(k.Obstacles) == 0 {
+		s.Effects = append(s.Effects, "rows older than raw get the values of "+columnList(s.Edit.Filled)+" from _extra")
+	}
+	if k.Older && k.Masking == nil && len(k.Losses) == 0 && len(s.Edit.Retyped)+len(s.Edit.Former) > 0 {
 		s.Effects = append(s.Effects, "rows older than raw get the new type from their stored values; a value that does not fit moves to _extra, and one that is rounded stays so")
 	}
 	if s.Edit.Rekeyed {

@@ -87,17 +87,7 @@ func (e *Effect) addTo(s *Step) {
 	if e.Detail != "" {
 		s.Examples = append(s.Examples, e.Detail)
 	}
-	for _, c := range e.Columns[:min(len(e.Columns), MostListed)] {
-		if c.Changed > 0 {
-			s.Effects = append(s.Effects, fmt.Sprintf("column %s: %s would change", c.Name, e.count(c.Changed, "value")))
-		}
-		if c.Nulled > 0 {
-			s.Effects = append(s.Effects, fmt.Sprintf("column %s: %s would become null", c.Name, e.count(c.Nulled, "value")))
-		}
-		if c.Old != "" {
-			s.Examples = append(s.Examples, fmt.Sprintf("%s: %s -> %s", c.Name, c.Old, c.New))
-		}
-	}
+	e.describeColumns(s, "")
 	switch {
 	case MostlyRejected(e.Kept, e.Rejected):
 		s.Loss = appendNew(s.Loss, "most rows would be removed, because their records are rejected")
@@ -105,6 +95,21 @@ func (e *Effect) addTo(s *Step) {
 		s.Loss = appendNew(s.Loss, "no row would be left")
 	}
 	s.Loss = appendNew(s.Loss, e.Dependents...)
+}
+
+// describeColumns adds the changed values to a step. of follows each count.
+func (e *Effect) describeColumns(s *Step, of string) {
+	for _, c := range e.Columns[:min(len(e.Columns), MostListed)] {
+		if c.Changed > 0 {
+			s.Effects = append(s.Effects, fmt.Sprintf("column %s: %s would change", c.Name, e.count(c.Changed, "value")+of))
+		}
+		if c.Nulled > 0 {
+			s.Effects = append(s.Effects, fmt.Sprintf("column %s: %s would become null", c.Name, e.count(c.Nulled, "value")+of))
+		}
+		if c.Old != "" {
+			s.Examples = append(s.Examples, fmt.Sprintf("%s: %s -> %s", c.Name, c.Old, c.New))
+		}
+	}
 }
 
 func (e *Effect) describeRows() string {

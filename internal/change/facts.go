@@ -64,6 +64,7 @@ type Sink struct {
 
 	OtherQuery bool // a schedule gives another query to some of raw
 	Reshaped   bool // its schedules show that from or unnest was added or removed
+	Remasks    bool // the user asks for a mask that an earlier apply has left out of the rows older than raw
 	Destination
 }
 
@@ -91,6 +92,8 @@ type Destination struct {
 
 	Effect   *Effect   // nil unless its edit was tried
 	Expiring *Expiring // nil unless a new or shorter period was tried
+	Masking  *Masking  // nil unless its edit masks the rows older than raw
+	Left     *Left     // the rows that do not follow the configuration after its step; nil if they were not counted
 }
 
 // Edit sums up how the configuration differs from that of a sink's rows.
@@ -104,7 +107,8 @@ type Edit struct {
 
 	Former  map[string]string `json:"former,omitempty"`  // the names of the types that columns had before
 	Cleared []string          `json:"cleared,omitempty"` // columns whose values are removed
-	// Converts means that it only changes types or partitions, or clears columns, which rows can follow without their records.
+	Filled  []string          `json:"filled,omitempty"`  // newly declared columns, whose values rows may have in _extra
+	// Converts means that it only changes types or partitions, or clears or fills columns, which rows can follow without their records.
 	Converts bool `json:"converts,omitempty"`
 	NewRows  bool `json:"-"` // it only stops the filling of columns
 
@@ -134,6 +138,7 @@ func (e Edit) continuing(begun *Edit) Edit {
 	both := Edit{Reasons: appendNew(begun.Reasons, e.Reasons...), Retyped: appendNew(begun.Retyped, e.Retyped...), Rekeyed: begun.Rekeyed || e.Rekeyed,
 		Whole: begun.Whole || e.Whole, Range: begun.Range, Former: e.Former, Converts: begun.Converts && e.Converts}
 	both.noteFormer(begun.Former)
+	both.Filled = appendNew(begun.Filled, e.Filled...)
 	both.ByTable = begun.ByTable || e.ByTable
 	both.Topics = sortedSet(slices.Concat(begun.Topics, e.Topics))
 	both.RekeyedTopics = rekeyedTopics(begun, &e)
@@ -192,6 +197,9 @@ func (f *Facts) EditOf(k *Sink) (e Edit) {
 	case k.OtherQuery && !k.Reshaped && !k.Kept:
 		e.add(queryEdited, false)
 	}
+	if k.Remasks {
+		e.add("an earlier apply has left the rows older than raw unmasked", false)
+	}
 	for _, key := range k.Corrupt {
 		e.add(key+" is corrupt", false)
 	}
@@ -220,6 +228,8 @@ func (f *Facts) EditOf(k *Sink) (e Edit) {
 
 func (f *Facts) compare(e *Edit, old Settings, k *Sink) {
 	now := k.Settings
+	filled := fillable(old, now)
+	e.Filled = appendNew(e.Filled, filled...)
 	for _, path := range now.Differences(old) {
 		if k.editsSomeTables(path, old) {
 			continue
@@ -229,17 +239,31 @@ func (f *Facts) compare(e *Edit, old Settings, k *Sink) {
 			e.rekey()
 		}
 		implied := path == Query && old[From] != now[From] || slices.ContainsFunc(f.Columns, func(c Column) bool { return c.From != "" && c.declaredAt(path) })
-		if implied || declaresAny(path, f.Unfilled(k)) {
+		if implied || DeclaresAny(path, f.Unfilled(k)) {
 			continue
 		}
 		name, isColumn := strings.CutPrefix(path, "decode.value.columns.")
 		retyped := isColumn && old[path] != "" && now[path] != ""
 		e.addConversion(describe(path, old[path], now[path]), slices.Contains(layoutKeys, path))
-		e.Converts = e.Converts && (retyped || path == partitionByKey || k.Begun != nil && declaresAny(path, k.Begun.Retyped))
+		e.Converts = e.Converts && (retyped || path == partitionByKey || k.Begun != nil && DeclaresAny(path, k.Begun.Retyped) || DeclaresAny(path, filled))
 		if top, _, nested := strings.Cut(name, "."); isColumn && now[path] != "" && (nested || old[path] != "") { // a node has widened it
 			e.Retyped = appendNew(e.Retyped, name, top)
 		}
 	}
+}
+
+// fillable returns the top-level columns that only the newer settings declare, if rows have kept such fields in _extra.
+func fillable(old, now Settings) (names []string) {
+	if old[othersKey] == "ignore" || old["decode.value.format"] != "json" {
+		return nil
+	}
+	for _, path := range now.Differences(old) {
+		name, isColumn := strings.CutPrefix(path, "decode.value.columns.")
+		if isColumn && old[path] == "" && !strings.Contains(name, ".") {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // switchesTable reports whether the settings show that from or unnest was added or removed.

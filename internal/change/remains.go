@@ -26,10 +26,13 @@ func (f *Facts) Notes() (notes []string) {
 	}
 	for i := range f.Sinks {
 		k := &f.Sinks[i]
-		for _, edit := range k.Remains.Edits {
-			notes = append(notes, fmt.Sprintf("sink %s: some rows do not follow an earlier edit: %s", k.Name, edit))
+		edit := f.EditOf(k)
+		if len(k.Remains.Edits) > 0 && (!edit.Pending() || k.Left == nil) { // otherwise its step describes the rows
+			for _, text := range k.Left.notes(k.Remains.Edits) {
+				notes = append(notes, "sink "+k.Name+": "+text)
+			}
 		}
-		if len(f.EditOf(k).Cleared) > 0 || k.AppendOnly || f.NoRaw {
+		if len(edit.Cleared) > 0 || k.AppendOnly || f.NoRaw {
 			continue
 		}
 		for _, name := range f.Unfilled(k) {
@@ -78,7 +81,7 @@ func (f *Facts) addUnfilled(e *Edit, k *Sink) {
 	}
 }
 
-// declaresAny reports whether a setting is the type or an option of one of these columns.
-func declaresAny(path string, columns []string) bool {
+// DeclaresAny reports whether a setting is the type or an option of one of these columns.
+func DeclaresAny(path string, columns []string) bool {
 	return slices.ContainsFunc(columns, func(name string) bool { return Column{Name: name}.declaredAt(path) })
 }

@@ -80,6 +80,25 @@ func (s Settings) Differences(other Settings) []string {
 	return slices.DeleteFunc(slices.Compact(paths), func(path string) bool { return s[path] == other[path] })
 }
 
+// With returns a copy in which a setting has a value. The empty one stands for the default.
+func (s Settings) With(path, value string) Settings {
+	out := Settings{}
+	maps.Copy(out, s)
+	out[path] = value
+	if value == "" {
+		delete(out, path)
+	}
+	return out
+}
+
+// WithQuery returns a copy that has the plan with a hash, or no query for the empty one.
+func (s Settings) WithQuery(hash string) Settings {
+	if hash == "" {
+		return s.With(Query, "").With(From, "")
+	}
+	return s.With(Query, hash).With(From, "true")
+}
+
 // InEffect returns the settings with which a node writes before an apply: the layout and the types that wait for it
 // are the earlier ones. Taking such an edit back therefore leaves nothing to do.
 func (s Settings) InEffect(earlier Settings, columns []Column) Settings {

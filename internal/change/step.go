@@ -48,6 +48,7 @@ type Step struct {
 	Prerequisite bool `json:"prerequisite,omitempty"`
 
 	Stays     []string `json:"not_rewritten,omitempty"` // rows that a Rewrite must leave as they are
+	Left      string   `json:"left,omitempty"`          // counts the rows that do not follow the configuration afterwards
 	Meanwhile string   `json:"meanwhile,omitempty"`     // what holds until it has run
 	Outcome   string   `json:"outcome,omitempty"`       // set once it has run
 

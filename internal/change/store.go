@@ -37,6 +37,7 @@ type object struct {
 	Edit     *Edit     `json:"edit,omitempty"`
 	Kept     bool      `json:"kept,omitempty"`
 	Remains  *Remains  `json:"remains,omitempty"`
+	Cohorts  *Cohorts  `json:"cohorts,omitempty"`
 	Findings []Finding `json:"findings,omitempty"`
 	Place    string    `json:"place,omitempty"`
 	Retain   int64     `json:"retain_ms,omitempty"`
@@ -79,7 +80,7 @@ func (s Store) Load(ctx context.Context, configured map[string]Settings) (map[st
 			sink = ""
 		} else if name, ok := strings.CutPrefix(e.Key, s.retainFolder()); ok {
 			sink = strings.TrimSuffix(name, ".json")
-		} else if configured[sink] == nil {
+		} else if configured[sink] == nil || path.Base(e.Key) == cohortsName { // only rewrites and erasures need the cohorts
 			continue
 		}
 		state := states[sink]
@@ -161,7 +162,7 @@ func (s Store) SetRemains(ctx context.Context, sink string, r Remains) error {
 // Settle records that no edit of a sink is pending. kept says that some rows were left as they are.
 func (s Store) Settle(ctx context.Context, sink string, settings Settings, kept bool) error {
 	folder := s.folder(sink)
-	stay := []string{s.settingsKey(sink, settings), folder + findingsName, folder + remainsName}
+	stay := []string{s.settingsKey(sink, settings), folder + findingsName, folder + remainsName, folder + cohortsName}
 	err := s.Record(ctx, sink, settings)
 	if err == nil && kept {
 		stay = append(stay, folder+keptName)

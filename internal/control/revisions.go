@@ -34,6 +34,15 @@ func (r Revisions) Replaces(revision string) bool {
 	})
 }
 
+// Recognizes returns the position of the applied queries among some revisions, or else that of replaced ones, or -1.
+func (r Revisions) Recognizes(revisions []string) int {
+	applied := slices.IndexFunc(revisions, func(revision string) bool { return queriesOf(revision) == queriesOf(r.Applied) })
+	if applied >= 0 {
+		return applied
+	}
+	return slices.IndexFunc(revisions, r.Replaces)
+}
+
 // Apply returns the result of applying a revision, which some nodes have, to rows with the written ones.
 func (r Revisions) Apply(revision string, written, nodes []string) Revisions {
 	if r.Applied == revision {

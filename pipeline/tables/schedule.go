@@ -167,7 +167,7 @@ func deleteFolder(ctx context.Context, bucket objstore.Bucket, folder string) er
 	return err
 }
 
-// Outdated returns the offsets of a partition to which another plan than the configured one applies. If reshaped is
+// Outdated returns the offsets of a partition whose plan is not the configured one, according to SameQuery. If reshaped is
 // true, the sink was written without from or with another key, so that it is blocked until Replan.
 func (t *Tap) Outdated(ctx context.Context, p record.Partition) (offsets record.SpanSet, reshaped bool, err error) {
 	s, err := t.readSchedule(ctx, p)
@@ -183,7 +183,12 @@ func (t *Tap) Outdated(ctx context.Context, p record.Partition) (offsets record.
 		return record.NewSpanSet(everything), true, nil
 	}
 	for _, w := range s.Switches {
-		if plan, until := s.at(w.From); plan != t.plan.hash {
+		plan, until := s.at(w.From)
+		same, err := t.SameQuery(ctx, plan)
+		if err != nil {
+			return offsets, false, err
+		}
+		if !same {
 			offsets.Add(record.Span{From: w.From, To: until})
 		}
 	}

@@ -264,7 +264,7 @@ func TestRowsOlderThanRawGetANewType_Long(t *testing.T) {
 	w.sql = editedQueries[0]
 	w.says(5, "apply --yes", "add --partial")
 	w.says(0, "apply --yes --partial", "earlier versions of the table keep the old values")
-	w.says(0, "plan --check", "sink delta: some rows do not follow an earlier edit")
+	w.says(0, "plan --check", "rows older than raw keep their old values in column email")
 	w.twgd(0, "audit", "--values")
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/infer"
+	"github.com/stream-arrow/twgd/internal/recast"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
@@ -65,6 +66,49 @@ func (r *rebuilder) noteFormerTypes(shape *column.Shape) {
 		source := r.sourceOf(f.Name)
 		if r.opt.Former[f.Name] == "" && slices.Contains(r.opt.Retyped, source) {
 			r.job.Goal.Former[f.Name] = typeNamed(r.opt.Former[source])
+		}
+	}
+}
+
+// columnsWithFilled is topicColumns with the newly declared columns. With some sources, only a decoder stores those.
+func (r *rebuilder) columnsWithFilled(ctx context.Context, p record.Partition) (*column.Shape, error) {
+	stored, err := r.topicColumns(ctx, p)
+	if err != nil || len(r.opt.Filled) == 0 || len(stored.Fields) == 0 {
+		return stored, err
+	}
+	known, _, err := r.Config.Decode.Known(ctx, r.Bucket, r.Config.Name, p, false)
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range known.Fields {
+		if slices.Contains(r.opt.Filled, f.Name) && stored.Index(f.Name) < 0 {
+			stored = recast.With(stored, f)
+		}
+	}
+	return stored, nil
+}
+
+// noteFilled adds the newly declared columns to the job's goal. The job no longer converts if the sink's rows have one of
+// them under another name, or lack the column _extra.
+func (r *rebuilder) noteFilled() {
+	j := r.job
+	var filled []string
+	for _, shape := range j.Goal.Columns {
+		for _, f := range shape.Fields {
+			if source := r.sourceOf(f.Name); slices.Contains(r.opt.Filled, source) {
+				j.Converts = j.Converts && source == f.Name && shape.Index(column.Extra) >= 0
+				filled = append(filled, f.Name)
+			}
+		}
+	}
+	if !j.Converts {
+		return
+	}
+	slices.Sort(filled)
+	j.Goal.Filled = slices.Compact(filled)
+	for _, name := range j.Goal.Filled {
+		if _, known := j.Goal.Former[name]; !known {
+			j.Goal.Former[name] = column.Type{}
 		}
 	}
 }

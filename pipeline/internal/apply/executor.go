@@ -179,6 +179,12 @@ func (a *executor) run(ctx context.Context, s *change.Step) (outcome string, err
 }
 
 func (a *executor) keep(ctx context.Context, k *change.Sink, e change.Edit) error {
+	leaves := !e.NewRows && !k.AppendOnly
+	if leaves && !a.facts.NoRaw {
+		if err := a.keepCohorts(ctx, k.Name); err != nil {
+			return err
+		}
+	}
 	if k.Reshaped {
 		if err := a.switchTable(ctx, k.Name); err != nil {
 			return err
@@ -189,7 +195,7 @@ func (a *executor) keep(ctx context.Context, k *change.Sink, e change.Edit) erro
 		a.unfilled = append(a.unfilled, k.Name)
 	}
 	remains := k.Remains
-	if !e.NewRows && !k.AppendOnly {
+	if leaves {
 		remains = remains.With(e.Reasons)
 	}
 	return a.settle(ctx, k, remains, true)
@@ -219,7 +225,7 @@ func (a *executor) switchTable(ctx context.Context, sink string) error {
 func requestFor(e change.Edit, o *change.Options) Request {
 	return Request{Retyped: e.Retyped, Rekeyed: e.Rekeyed, RekeyedTopics: e.RekeyedTopics, KeepPlans: !e.Pending(), InNode: o.Task != nil, RejectsRemedy: "use --allow-loss",
 		Topic: e.Topic, ByTable: e.ByTable, Topics: e.Topics, SpoolDir: o.SpoolDir, AllowRejects: e.Pending() || o.AllowLoss, AllowLoss: o.AllowLoss, Partial: o.Partial,
-		FewRejects: e.Pending() && !o.AllowLoss, Former: e.Former, Cleared: e.Cleared, Converts: e.Converts,
+		FewRejects: e.Pending() && !o.AllowLoss, Former: e.Former, Cleared: e.Cleared, Filled: e.Filled, Converts: e.Converts,
 		Progress: o.Progress, SyncCounts: o.Nodes.SyncCounts, Reopen: o.Nodes.Reopen, Log: o.Log}
 }
 
@@ -249,6 +255,9 @@ func (a *executor) rewrite(ctx context.Context, s *change.Step) (outcome string,
 	if len(problems) > 0 && a.direct == nil { // the other commands list them in their result
 		err = errors.Join(err, fmt.Errorf("%w: %s", change.ErrIncomplete, problems))
 	}
+	if len(problems) > 0 && a.direct != nil && result.left.KeepsValues() {
+		a.result.Problems = append(a.result.Problems, "sink "+s.Sink+": "+result.left.String())
+	}
 	if err != nil || len(problems) > 0 {
 		return outcome, err
 	}
@@ -261,7 +270,12 @@ func (a *executor) rewrite(ctx context.Context, s *change.Step) (outcome string,
 	}
 	if err == nil && p.settles {
 		k := a.sink(s.Sink)
-		err = a.settle(ctx, k, p.remains(k.Remains, s.Edit, result), p.kept)
+		remains := p.remains(k.Remains, s.Edit, result)
+		s.Left = ""
+		if len(remains.Edits) > 0 {
+			s.Left = result.left.String()
+		}
+		err = a.settle(ctx, k, remains, p.kept)
 	}
 	return outcome, err
 }
@@ -275,6 +289,8 @@ func (a *executor) passOf(ctx context.Context, r *Reader, s *change.Step) (_ pas
 	p := pass{Request: requestFor(s.Edit, a.opt), accepted: k.Obstacles.Accepted(a.opt.Partial),
 		repairs: !ranged && (a.opt.Task == nil || a.opt.Task.Repair), settles: s.Edit.Pending(), kept: ranged}
 	p.Fresh = k.Begun == nil
+	p.Reaches = s.Edit.Pending() && !ranged
+	p.Masks = k.Masking != nil
 	p.Narrow, p.Columns = s.Edit.Narrow && s.Edit.Pending(), s.Edit.Columns
 	p.Spans, p.Partial = s.Spans, p.Partial || len(k.Obstacles) > 0
 	for _, f := range k.Findings { // rows that an interrupted rewrite has passed may have been damaged since

@@ -69,6 +69,8 @@ type rebuilder struct {
 	manual      change.Problems // changes of types that are left to a table's owner
 	migrating   []string        // topics that are left out
 	replanned   rebuild.Offsets
+	unmaskable  string // why reachOldRows has not masked the rows older than raw, if it has tried
+	maskedRows  int64  // the number of those rows, if it has given the job a mask
 	result      Result
 }
 
@@ -142,7 +144,7 @@ func (r *rebuilder) newJob(ctx context.Context, partitions []record.Partition, r
 	if c.Options.Typed() {
 		j.Values, j.Table = Following(r.Config.Values(r.Bucket, c.Name), sink, r.Config.Catalog(r.Bucket)), r.derived.Tap(c.Name)
 		j.Shape = r.shapeOfRows
-		j.Converts = j.Converts && !slices.ContainsFunc(q.Retyped, j.Table.ComputesWith)
+		j.Converts = j.Converts && !slices.ContainsFunc(slices.Concat(q.Retyped, q.Filled), j.Table.ComputesWith)
 	}
 	if q.Token != "" {
 		j.Token = fmt.Sprintf("%.16x", sha256.Sum256(fmt.Appendln(nil, q.Token, q.Topic, len(r.erasures.Requests), j.Table.Plan())))
@@ -199,7 +201,10 @@ func (r *rebuilder) inspect(ctx context.Context) (found rebuild.Inspection, err 
 	if err != nil {
 		return found, err
 	}
-	return found, r.refuseExpiredReplica(ctx, &found)
+	if err := r.refuseExpiredReplica(ctx, &found); err != nil {
+		return found, err
+	}
+	return r.reachOldRows(ctx, found)
 }
 
 // inspectJob examines the job's tables together, and sets its offsets.
@@ -299,7 +304,7 @@ func (r *rebuilder) describeRows(ctx context.Context) error {
 	g.Cleared = slices.Clone(r.opt.Cleared)
 	g.Recomputed = (r.replans() || r.formerTable) && !j.Converts
 	topics := record.Topics(r.partitions)
-	columns, err := guard.Collect(ctx, guard.Requests, topics, r.topicColumns)
+	columns, err := guard.Collect(ctx, guard.Requests, topics, r.columnsWithFilled)
 	if err != nil {
 		return err
 	}
@@ -335,6 +340,7 @@ func (r *rebuilder) describeRows(ctx context.Context) error {
 			}
 		}
 	}
+	r.noteFilled()
 	return r.noteUnknownTypes(ctx)
 }
 

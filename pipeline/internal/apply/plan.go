@@ -131,7 +131,7 @@ func (s *Reader) gatherFacts(ctx context.Context, derived Tables, o *change.Opti
 		_, k.Paused = paused[k.Name]
 		err := s.readSchedules(ctx, f, k, derived.Tap(k.Name))
 		if err == nil {
-			err = redeclared.readDestination(ctx, s, f, i, o)
+			err = redeclared.readDestinationOrMask(ctx, s, f, i, o)
 		}
 		if err == nil {
 			err = s.findRelocations(ctx, f, i)
@@ -199,6 +199,23 @@ func AppendOnly(sink sinks.Sink) bool {
 	return can.FileRewriter == nil && can.TableRewriter == nil
 }
 
+// readDestinationOrMask is readDestination. With --allow-loss, it first tries to mask the rows that an earlier apply has left.
+func (s *Reader) readDestinationOrMask(ctx context.Context, stored *Reader, f *change.Facts, i int, o *change.Options) error {
+	k := &f.Sinks[i]
+	k.Remasks = f.Clears && !o.Partial && o.Task == nil && len(k.Remains.Edits) > 0 && !k.Paused && !f.EditOf(k).Pending()
+	err := s.readDestination(ctx, stored, f, i, o)
+	if err != nil || !k.Remasks || k.Masking != nil {
+		return err
+	}
+	tried := k.Left
+	k.Remasks = false
+	err = s.readDestination(ctx, stored, f, i, o)
+	if tried != nil && k.Left != nil {
+		k.Left.Unmaskable = tried.Unmaskable
+	}
+	return err
+}
+
 // readDestination sets the Destination of sink i. s is a dry run of stored that has the declared columns.
 func (s *Reader) readDestination(ctx context.Context, stored *Reader, f *change.Facts, i int, o *change.Options) error {
 	k := &f.Sinks[i]
@@ -224,6 +241,9 @@ func (s *Reader) readDestination(ctx context.Context, stored *Reader, f *change.
 	defer r.close()
 	if f.NoRaw {
 		return nil
+	}
+	if err := r.describeLeft(ctx, k, edit, in, o); err != nil { // before the trial replaces the schedules of the dry run
+		return err
 	}
 	if edit.Pending() && len(r.groups) > 0 && in.Supported && in.Refusal == "" && o.Task == nil && !o.NewRowsOnly {
 		g := r.groups[0] // an edit has no other
@@ -252,6 +272,8 @@ func (s *Reader) readDestination(ctx context.Context, stored *Reader, f *change.
 func previewRequest(f *change.Facts, k *change.Sink, edit change.Edit, o *change.Options) Request {
 	q := requestFor(edit, o)
 	q.Topic = "" // damage in any topic is of interest
+	q.Reaches = edit.Pending() && !o.NewRowsOnly && cmp.Or(o.Range, edit.Range) == period.Range{}
+	q.Masks = q.Reaches && !o.Partial
 	switch {
 	case o.Range != period.Range{}:
 		q.Spans = change.Spans{}

@@ -32,6 +32,13 @@ func (s *Reader) rebuildSink(ctx context.Context, sink string, q Request) (Resul
 		err = g.run(ctx, g.found)
 		result.add(g.result)
 	}
+	result.followed = r.job.OldRowsFollow
+	if err == nil {
+		err = r.endCohorts(ctx, &result)
+	}
+	if err == nil && len(result.causes) == 0 {
+		result.masked = r.describeMask()
+	}
 	return result, err
 }
 
@@ -96,6 +103,9 @@ func (r *rebuilder) prepare(ctx context.Context, found rebuild.Inspection) error
 			return err
 		}
 	}
+	if err := r.beginCohorts(ctx, found); err != nil {
+		return err
+	}
 	if err := r.job.Start(ctx, found); err != nil {
 		return err
 	}
@@ -113,7 +123,9 @@ func (r *rebuilder) prepare(ctx context.Context, found rebuild.Inspection) error
 
 // mend opens the sink for a rewrite in place, and gives the columns of its tables their types.
 func (r *rebuilder) mend(ctx context.Context, found rebuild.Inspection) error {
-	if repairer := ability.Of(r.job.Sink).Repairer; repairer != nil && (found.Unsound || found.Reshapes() || len(found.Chores)+len(r.job.Goal.Cleared) > 0) {
+	g := &r.job.Goal
+	altersRows := len(g.Cleared)+len(g.Filled) > 0 || g.Mask != nil
+	if repairer := ability.Of(r.job.Sink).Repairer; repairer != nil && (found.Unsound || found.Reshapes() || len(found.Chores) > 0 || altersRows) {
 		if err := repairer.Mend(ctx, r.job.Goal); err != nil {
 			return err
 		}

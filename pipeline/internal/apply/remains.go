@@ -35,8 +35,12 @@ func (a *executor) noteUndeclared(ctx context.Context) error {
 
 // remains returns what is left in the rows of a sink after the pass has succeeded.
 func (p pass) remains(before change.Remains, e change.Edit, result Result) change.Remains {
+	allFollow := result.left != nil && result.left.Rows == 0
+	if allFollow && !p.kept {
+		before.Edits = nil
+	}
 	switch {
-	case p.kept || len(p.accepted) > 0:
+	case p.kept || len(p.accepted) > 0, result.followed && !allFollow:
 		return before.With(e.Reasons)
 	case !result.older:
 		return change.Remains{}

@@ -40,11 +40,14 @@ type Request struct {
 	InNode        bool     // it gives way to commands
 	Migrates      bool     // it is that of a migrator
 	Fresh         bool     // no earlier apply has begun its edit
+	Reaches       bool     // it applies an edit to all rows, so those older than raw are no obstacle if they already follow it
+	Masks         bool     // with Reaches, it may mask those rows
 	Token         string   // an interrupted pass with the same one is continued
 
 	// These are as in change.Edit.
 	Former   map[string]string
 	Cleared  []string
+	Filled   []string
 	Converts bool
 
 	// These are as in change.Options and change.Nodes, and may be zero.
@@ -102,6 +105,10 @@ type Result struct {
 
 	causes change.Problems // of Problems, and of those of the sinks
 	older  bool            // the sink of one pass may still have rows that are older than raw
+	left   *change.Left    // its rows that do not follow the configuration; nil if the pass has not counted them
+	// followed means that the pass has found no obstacle in the rows older than raw, because of rebuild.Job.OldRowsFollow.
+	followed bool
+	masked   string // describes the mask that the pass has applied, if any
 }
 
 func (r *Result) problem(format string, args ...any) {
@@ -146,6 +153,9 @@ func (r *Result) outcome(announced change.Problems) string {
 	}
 	if s.Misfits > 0 {
 		text += ", " + plural.Count(s.Misfits, "value") + " without a matching column"
+	}
+	if r.masked != "" {
+		text += ", " + r.masked
 	}
 	if len(announced) > 0 {
 		text += "; not rewritten: " + announced.String()

@@ -4,10 +4,12 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/control"
+	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/permit"
 	"github.com/stream-arrow/twgd/pipeline/tables"
 )
@@ -40,8 +42,16 @@ func (a *executor) readRevisions(ctx context.Context, derived Tables) error {
 		if err != nil {
 			return err
 		}
+		spelling, err := a.Config.knownSpelling(ctx, a.Bucket, derived, k.Name, state.Sinks[k.Name])
+		if err != nil {
+			return err
+		}
+		all := slices.Concat([]change.Settings{k.Settings}, earlier, k.Written)
+		if err := respell(ctx, derived.Tap(k.Name), all, spelling); err != nil {
+			return err
+		}
 		var digests []string
-		for _, settings := range slices.Concat([]change.Settings{k.Settings}, earlier, k.Written) {
+		for _, settings := range all {
 			digest, err := derived.Revision(ctx, settings)
 			if err != nil {
 				return err
@@ -51,6 +61,64 @@ func (a *executor) readRevisions(ctx context.Context, derived Tables) error {
 		a.revisions[k.Name] = revision{digests[0], digests[1:], state.Sinks[k.Name]}
 	}
 	return nil
+}
+
+// Revisions returns the revision that the configuration gives each sink.
+func (s *Config) Revisions(ctx context.Context, bucket objstore.Bucket, derived Tables) (map[string]string, error) {
+	load := sync.OnceValues(func() (control.State, error) { return control.Store{Bucket: bucket, Stream: s.Name}.Load(ctx) })
+	all := s.Settings(derived)
+	revisions := map[string]string{}
+	for _, sink := range s.sinkNames() {
+		settings := all[sink]
+		if settings[change.Query] != "" {
+			state, err := load()
+			if err != nil {
+				return nil, err
+			}
+			spelling, err := s.knownSpelling(ctx, bucket, derived, sink, state.Sinks[sink])
+			if err != nil {
+				return nil, err
+			}
+			settings = settings.With(change.Query, spelling)
+		}
+		var err error
+		revisions[sink], err = derived.Revision(ctx, settings)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return revisions, nil
+}
+
+// knownSpelling returns the plan by which the configured query of a sink is compared with its stored revisions. Those
+// depend on the formatting of the SQL, so it prefers a recorded plan with the same tokens that they know.
+func (s *Config) knownSpelling(ctx context.Context, bucket objstore.Bucket, derived Tables, sink string, stored control.Revisions) (string, error) {
+	tap := derived.Tap(sink)
+	if !tap.Derives() || stored.Applied == "" {
+		return tap.Plan(), nil
+	}
+	earlier, err := tables.EarlierPlans(ctx, bucket, s.Name, sink)
+	if err != nil {
+		return "", err
+	}
+	settings := s.Settings(derived)[sink]
+	var spellings, revisions []string
+	for _, hash := range slices.Concat([]string{tap.Plan()}, earlier) {
+		same, err := tap.SameQuery(ctx, hash)
+		if err != nil {
+			return "", err
+		}
+		if !same {
+			continue
+		}
+		revision, err := derived.Revision(ctx, settings.With(change.Query, hash))
+		if err != nil {
+			return "", err
+		}
+		spellings = append(spellings, hash)
+		revisions = append(revisions, revision)
+	}
+	return spellings[max(stored.Recognizes(revisions), 0)], nil
 }
 
 // earlierSettings returns the settings of a sink with each query that it has had, if rollback: wait is not stored yet.

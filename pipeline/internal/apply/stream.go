@@ -107,11 +107,28 @@ func (s *Config) StoredFacts(ctx context.Context, bucket objstore.Bucket, derive
 		k.Keeps = ability.RowRetention(c.Options)
 		k.Rename = ability.OverridesOf(c.Options).Rename
 		if err == nil {
+			err = respell(ctx, derived.Tap(c.Name), k.Written, k.Settings[change.Query])
+		}
+		if err == nil {
 			k.Key, err = valueKeyOf(ctx, c.Options, &k, derived.Tap(c.Name).OrPlain(bucket, s.Name, c.Name))
 		}
 		f.Sinks = append(f.Sinks, k)
 	}
 	return f, states[""].Findings, err
+}
+
+// respell gives the plan with a hash to those of some settings whose SQL differs from the tap's only in its formatting.
+func respell(ctx context.Context, tap *tables.Tap, all []change.Settings, hash string) error {
+	for i, settings := range all {
+		same, err := tap.SameQuery(ctx, settings[change.Query])
+		if err != nil {
+			return err
+		}
+		if same {
+			all[i] = settings.With(change.Query, hash)
+		}
+	}
+	return nil
 }
 
 // Redeclare stores the declared columns in a bucket, which is an overlay for a dry run.

@@ -39,8 +39,13 @@ func (r *rebuilder) tryEdit(ctx context.Context, stored *Reader, k *change.Sink,
 	if err != nil {
 		k.Effect = &change.Effect{Untried: ReasonOf(err)}
 	}
-	if k.Effect != nil && len(r.Config.Decode.Value.Mask)+len(r.Config.Decode.Key.Mask) > 0 { // a query may put a masked field anywhere
+	k.Masking = r.tryMask(ctx, found)
+	hides := len(r.Config.Decode.Value.Mask)+len(r.Config.Decode.Key.Mask) > 0 // a query may put a masked field anywhere
+	if hides && k.Effect != nil {
 		k.Effect.HideValues()
+	}
+	if hides && k.Masking != nil {
+		k.Masking.Effect.HideValues()
 	}
 	return ctx.Err()
 }

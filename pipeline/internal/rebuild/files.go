@@ -136,6 +136,8 @@ type replacer interface {
 	ReplacedID(offset int64) (record.ID, bool)
 	// Replaced reports whether some rows could not be read, and whether some lack an id or an offset.
 	Replaced() (unreadable, foreign bool)
+	// IsMasked reports whether the file with a key already has the goal's mask.
+	IsMasked(key string) bool
 	// ReplacedRows yields the rows at some offsets, in their order.
 	ReplacedRows(context.Context, record.SpanSet) iter.Seq2[sinks.StoredRow, error]
 }

@@ -60,7 +60,7 @@ func (j *Job) inspect(ctx context.Context, earlier *progress, open func(context.
 	}
 	found.Written = sum(written)
 	found.Older = older || found.Carried > 0
-	if found.Carried > 0 && !j.Converts && !j.OnlyRepairs {
+	if found.Carried > 0 && !j.Converts && !j.OldRowsFollow && !j.OnlyRepairs {
 		found.Obstacles = change.Problems{{Kind: change.Expired, Count: found.Carried, Text: plural.Phrase(found.Carried, "row has", "rows have") + " values that are no longer in raw"}}
 	}
 	if err != nil || found.Refusal != "" {
@@ -89,6 +89,9 @@ func (j *Job) inspect(ctx context.Context, earlier *progress, open func(context.
 
 // ExpiredRows returns the obstacles that Inspect has skipped, because a table has damage or changes.
 func (j *Job) ExpiredRows(ctx context.Context, found Inspection) (obstacles change.Problems, _ error) {
+	if j.OldRowsFollow {
+		return nil, nil
+	}
 	plans, err := eachPartition(ctx, guard.Requests, j.Partitions, func(ctx context.Context, p record.Partition) (plan, error) {
 		covered, err := j.noted(ctx, p)
 		if err != nil {
@@ -143,6 +146,24 @@ func (j *Job) written(ctx context.Context) (Offsets, bool, error) {
 		all[p] = sets[i]
 	}
 	return all, older.Load(), nil
+}
+
+// Written returns the offsets that the sink is known to have written, given its inspection.
+func (j *Job) Written(ctx context.Context, found Inspection) (_ Offsets, err error) {
+	covered := found.Covered
+	if found.Opened {
+		covered, err = j.Coverage(ctx)
+		if err != nil {
+			return nil, err
+		}
+	}
+	all := Offsets{}
+	err = guard.Metered(ctx, guard.Requests, j.Partitions, j.noted, func(p record.Partition, set record.SpanSet) error {
+		set.Union(covered[p])
+		all[p] = set
+		return nil
+	})
+	return all, err
 }
 
 // noted is empty for a table that cannot be repaired.

@@ -19,11 +19,11 @@ import (
 // This file rewrites the files that begin before raw. Their older rows are converted from the stored values.
 
 // rewritesOld reports whether an edit replaces a file that begins before raw.
-func (j *Job) rewritesOld(file, raw record.Span) bool {
+func (j *Job) rewritesOld(p record.Partition, file, raw record.Span) bool {
 	if j.Shape == nil || j.OnlyRepairs || file.To > raw.To || ability.Of(j.Sink).Repairer == nil {
 		return false
 	}
-	return file.Overlaps(raw) || j.Converts || len(j.Goal.Former)+len(j.Goal.Cleared) > 0
+	return file.Overlaps(raw) || j.Converts || len(j.Goal.Former)+len(j.Goal.Cleared) > 0 || j.Goal.Mask.Selects(p, file)
 }
 
 // errUnconvertible means that the rows of an old file cannot be read or identified.
@@ -45,6 +45,7 @@ func (f *fileLoad) addOldRows(ctx context.Context, l *load, old record.Span, add
 		}
 	}
 	rows := recast.New(f.shape, &f.Goal)
+	masker := recast.NewMasker(f.Goal.Mask)
 	span := record.Span{From: old.From, To: old.From} // of the collected rows
 	flush := func(to int64) error {
 		span.To = to
@@ -64,6 +65,9 @@ func (f *fileLoad) addOldRows(ctx context.Context, l *load, old record.Span, add
 		}
 		if err == nil && rows.Full() && row.Offset >= span.To { // the rows of a record stay together
 			err = flush(row.Offset)
+		}
+		if err == nil && !file.IsMasked(row.Layout.File) {
+			row, err = masker.Apply(ctx, f.p, row)
 		}
 		if err == nil {
 			err = rows.Add(row)

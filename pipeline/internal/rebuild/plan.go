@@ -171,11 +171,11 @@ func (j *Job) planFiles(ctx context.Context, sink sinks.FileRewriter, p record.P
 	out.first = raw.From
 	for _, f := range files {
 		inRaw := f.Intersect(raw) == f
-		rewritten := inRaw || j.rewritesOld(f, raw)
+		rewritten := inRaw || j.rewritesOld(p, f, raw)
 		if rewritten {
 			out.spans = append(out.spans, f)
 		}
-		if !inRaw && wanted.Overlaps(f) && !(rewritten && j.Converts) {
+		if !inRaw && wanted.Overlaps(f) && !(rewritten && j.Converts) && !j.OldRowsFollow {
 			expired++
 		}
 	}
@@ -276,7 +276,8 @@ func (j *Job) planTable(ctx context.Context, coverage coverageFunc, p record.Par
 	out := plan{partition: p, first: raw.From, hidden: records.Hidden, spans: fromRaw.Intersection(wanted).Spans(),
 		inRaw: record.NewSpanSet(raw).Difference(records.Orphaned), expired: covered.Difference(fromRaw).Intersection(wanted),
 		lost: noted.Within(raw).Difference(covered)}
-	if j.Converts && (len(j.Goal.Cleared) == 0 || ability.Of(j.Sink).BulkRewriter == nil) { // the table alters all of its rows
+	altersAll := j.Converts && (len(j.Goal.Cleared)+len(j.Goal.Filled) == 0 || ability.Of(j.Sink).BulkRewriter == nil)
+	if altersAll || j.OldRowsFollow {
 		out.expired = record.SpanSet{}
 	}
 	if out.fill = out.lost.Intersection(wanted); j.Sink.Traits().Ordered {
@@ -312,6 +313,25 @@ func (j *Job) expiredRows(p plan, n int64) change.Problems {
 
 func (p plan) obstacle(kind change.ProblemKind, n int64, text string) change.Problem {
 	return change.Problem{Kind: kind, Subject: p.partition.Path(), Count: n, Text: fmt.Sprintf("%v: %s", p.partition, text)}
+}
+
+// CountRows opens the sink and counts its rows at some offsets. The result is change.Uncounted if it is blocked or damaged.
+func (j *Job) CountRows(ctx context.Context, offsets Offsets) (rows int64, _ error) {
+	if len(offsets) == 0 {
+		return 0, nil
+	}
+	var counts map[record.Partition]int64
+	err := j.Sink.Open(ctx)
+	if err == nil {
+		counts, err = j.countAll(ctx, offsets)
+	}
+	if err != nil && sinks.KindOf(err) == sinks.Blocked {
+		return change.Uncounted, nil
+	}
+	for _, n := range counts {
+		rows += n
+	}
+	return rows, err
 }
 
 func (j *Job) countAll(ctx context.Context, offsets Offsets) (map[record.Partition]int64, error) {

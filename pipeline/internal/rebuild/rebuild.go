@@ -67,6 +67,8 @@ type Job struct {
 	// Converts is as in change.Edit, but false if a query computes with a retyped column. If it is set, rows older than
 	// raw are no obstacle.
 	Converts bool
+	// OldRowsFollow means that the rows older than raw already follow the edit, or get Goal.Mask. They are no obstacle.
+	OldRowsFollow bool
 	// Shape returns all columns of the rows of a partition, without reading a record. It is nil for rows of bytes.
 	Shape func(context.Context, record.Partition) (*column.Shape, error)
 	// RejectsRemedy tells the user how to set AllowRejects.
@@ -77,6 +79,9 @@ type Job struct {
 
 	// Problems is set by Run. It has all obstacles, and the first unforeseen problems.
 	Problems change.Problems
+	// Rewritten is set by Run. Unless that fails or has problems with records in raw, the rows at these offsets were
+	// written from raw, or will be.
+	Rewritten Offsets
 
 	found Inspection
 	state *progress
@@ -198,6 +203,9 @@ func (r *run) begin(ctx context.Context, plans []plan) error {
 		return err
 	}
 	r.partitions = map[record.Partition]*partitionRun{}
+	if r.Rewritten == nil {
+		r.Rewritten = Offsets{}
+	}
 	return guard.Metered(ctx, guard.Requests, plans, func(ctx context.Context, plan plan) (*partitionRun, error) {
 		p := plan.partition
 		repaired, err := r.repairs.Offsets(ctx, r.Name, p)
@@ -212,10 +220,21 @@ func (r *run) begin(ctx context.Context, plans []plan) error {
 			empty: record.NewSpanSet(plan.empty...), hidden: plan.hidden, orphaned: plan.orphaned, erased: erased}, nil
 	}, func(plan plan, w *partitionRun) error {
 		r.partitions[w.p] = w
+		r.noteRewritten(plan)
 		r.total += record.NewSpanSet(plan.spans...).Len() + plan.fill.Len()
 		r.addProblems(plan.obstacles...)
 		return nil
 	})
+}
+
+// noteRewritten adds the offsets of a plan that raw can reproduce to r.Rewritten.
+func (r *run) noteRewritten(p plan) {
+	offsets := record.NewSpanSet(p.spans...)
+	offsets.Union(r.wanted(p.partition))
+	offsets.Remove(record.Span{To: p.first})
+	offsets = offsets.Difference(p.expired).Difference(p.orphaned)
+	offsets.Union(r.Rewritten[p.partition])
+	r.Rewritten[p.partition] = offsets
 }
 
 // recordRepairs records which rejected records have got rows since its last call.

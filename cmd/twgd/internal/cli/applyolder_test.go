@@ -86,7 +86,7 @@ func TestOldRowsCannotFollowATypeThatTheQueryComputesWith_Slow(t *testing.T) {
 	l.says(exit.Done, "computes with or filters by column q", "apply", "--yes", "--partial")
 	l.oldRowHas("half", "2")
 	for _, sink := range []string{"lake", "delta"} {
-		l.says(exit.Done, "sink "+sink+": some rows do not follow an earlier edit: column q", "plan", "--check")
+		l.says(exit.Done, "sink "+sink+": 1 row older than raw does not follow an earlier edit: column q", "plan", "--check")
 	}
 }
 

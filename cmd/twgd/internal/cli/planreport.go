@@ -128,10 +128,23 @@ func (r *planReport) write(to io.Writer, command string, showValues bool) error 
 		lines("", "Nothing is pending; each apply tries the steps marked ? again.")
 	default:
 		lines("", "Nothing to do. The rows were not read; `twgd audit --values` compares them with raw.")
-
 	}
+	lines("", r.left(func(change.Step) bool { return true })...)
 	_, err := io.WriteString(to, text.String())
 	return err
+}
+
+// left counts the rows that the chosen steps leave as they are. These lines end the output, so that nobody takes an edit
+// for complete.
+func (r *planReport) left(chosen func(change.Step) bool) (lines []string) {
+	for _, p := range r.Streams {
+		for _, s := range p.Steps {
+			if s.Left != "" && chosen(s) {
+				lines = append(lines, p.Stream+": "+stepSubject(s)+s.Left)
+			}
+		}
+	}
+	return lines
 }
 
 // has reports whether a step of any stream matches.
@@ -173,6 +186,9 @@ func (r *planReport) writeOutcomes(to io.Writer) error {
 	}
 	if r.Applied && r.Pending+r.optional+len(r.Unfinished) > 0 {
 		text.WriteString("Applied.\n")
+	}
+	for _, line := range r.left(func(s change.Step) bool { return s.Outcome != "" || r.Stored }) {
+		text.WriteString(termtext.Line(line) + "\n")
 	}
 	_, err := io.WriteString(to, text.String())
 	return err

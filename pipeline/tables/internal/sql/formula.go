@@ -28,6 +28,26 @@ func (q *Query) Formulas(input Formulas, lookups []*Lookup, versions map[string]
 	return input
 }
 
+// Selection returns a text for the joins, filters and rejecting rules of the query. Two queries with the same text yield rows for
+// the same records. It is empty if the query has none. The arguments are those of Formulas.
+func (q *Query) Selection(input Formulas, lookups []*Lookup, versions map[string]string) string {
+	var text strings.Builder
+	for _, s := range q.tree.Chain() {
+		scope := &formulaScope{Select: s, input: input, lookups: lookups, versions: versions, known: map[string]string{}}
+		if s.Where != nil || len(s.Joins) > 0 {
+			scope.writeSelect(&text, &syntax.Select{Joins: s.Joins, Where: s.Where})
+		}
+		input = scope.formula
+	}
+	result := &formulaScope{Select: &syntax.Select{From: q.tree.From, Alias: q.tree.Alias}, input: input, versions: versions}
+	for _, r := range q.rules {
+		if !slices.Contains(q.warning, r.name) {
+			result.write(&text, r.tree)
+		}
+	}
+	return text.String()
+}
+
 // formulaScope computes the Formulas of one select.
 type formulaScope struct {
 	*syntax.Select

@@ -1,6 +1,7 @@
 package syntax
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -202,4 +203,14 @@ func (l *lexer) quoted(quote string) string {
 			return strings.ReplaceAll(l.take(n)[1:n-1], quote+quote, quote)
 		}
 	}
+}
+
+// Tokens returns a text that is equal for two valid sources if they differ only in comments, spaces, and the case of
+// keywords and unquoted names.
+func Tokens(source string) string {
+	var text strings.Builder
+	for _, t := range lex(source) {
+		fmt.Fprintf(&text, "%d%q", t.kind, t.text)
+	}
+	return text.String()
 }
