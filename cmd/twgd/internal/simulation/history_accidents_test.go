@@ -28,7 +28,13 @@ func (h *history) loseFile() {
 	if len(rows) == 0 {
 		return
 	}
-	key := rows[h.IntN(len(rows))].file
+	near := h.drawRecord()
+	next := slices.IndexFunc(h.logs[near.partition][near.offset:], func(a *account) bool { return a.present })
+	key := rows[0].file
+	if next >= 0 {
+		id := h.logs[near.partition][near.offset+int64(next)].ID
+		key = rows[slices.IndexFunc(rows, func(r row) bool { return r.id == id })].file
+	}
 	h.note("%s is deleted by mistake", key)
 	if h.table.Format == parquet {
 		h.store.destroy(key)
@@ -78,6 +84,14 @@ func (h *history) restoreBackup() {
 	for _, s := range h.requests[b.requests:] {
 		h.erase(s)
 	}
+}
+
+// restoreAndLose audits a loss among rows that may have been erased twice.
+func (h *history) restoreAndLose() {
+	h.restoreBackup()
+	h.verify()
+	h.loseFile()
+	h.audit()
 }
 
 const backfillName = "backfill.parquet"

@@ -28,8 +28,9 @@ var (
 		loadAction,
 		auditAction,
 		{"erase", 5, (*history).eraseSomeone},
-		{"lose a file", 3, (*history).loseFile},
-		{"restore a backup", 3, (*history).restoreBackup},
+		{"lose a file", 2, (*history).loseFile},
+		{"restore a backup", 2, (*history).restoreBackup},
+		{"restore a backup and lose a file", 2, (*history).restoreAndLose},
 		{"add a backfill", 1, (*history).addBackfill},
 		{"repair", 2, (*history).repair},
 		{"rebuild", 1, (*history).rebuild},
@@ -50,10 +51,26 @@ func (h *history) drawActions() []historyAction {
 	return append(steps, auditAction)
 }
 
+// drawPause returns the time before a load. It usually exceeds raw's retention, because most faults need rows older than raw.
+func (h *history) drawPause() time.Duration {
+	if h.oneIn(4) {
+		return []time.Duration{time.Minute, rawRetention * 2 / 3}[h.IntN(2)]
+	}
+	return rawRetention * 4 / 3
+}
+
+// drawRecord prefers the first record, so that the actions of a history meet in the same old rows.
+func (h *history) drawRecord() *account {
+	if h.oneIn(3) {
+		return h.accounts[h.IntN(len(h.accounts))]
+	}
+	return h.accounts[0]
+}
+
 // load lets time pass, sends records, and runs a node. That node also deletes what has expired from raw.
 func (h *history) load() {
 	const people = 6
-	time.Sleep([]time.Duration{time.Minute, rawRetention * 2 / 3, rawRetention * 4 / 3, rawRetention * 4 / 3}[h.IntN(4)])
+	time.Sleep(h.drawPause())
 	for range 2 + h.IntN(6) {
 		person := h.IntN(people)
 		name := fmt.Sprintf("person%05d", person)
@@ -99,22 +116,45 @@ func (h *history) withFaults(run func(*process)) {
 		h.store.setFailing(0.1)
 		defer h.store.setFailing(0)
 	} else {
-		place := []struct {
-			key    string
-			writes int
-		}{{"", 20}, {"tables/", 3}, {"/_forget/progress/", 10}, {"/_forget/progress/", 10}}[h.IntN(4)]
-		last := int64(1 + h.IntN(place.writes))
-		h.note("the process is killed before its write number %d to a key with %q", last, place.key)
-		var writes atomic.Int64
-		p.holdRequests(func(r request) bool {
-			if r.writes() && strings.Contains(r.key, place.key) && writes.Add(1) == last {
-				p.kill()
-			}
-			return false
-		})
+		h.planKill(p)
 	}
 	run(p)
 	time.Sleep(patience)
+}
+
+// killPoint describes the writes before one of which a process is killed.
+type killPoint struct {
+	after  string // only the writes that follow one to a key with this text count
+	key    string // is in the keys of the writes that count
+	writes int    // the highest number that is drawn
+}
+
+var killPoints = []killPoint{
+	{writes: 20},
+	{key: "tables/", writes: 3},
+	{key: "/_forget/progress/", writes: 10},
+	{after: "tables/", key: "/_forget/progress/", writes: 2}, // the sink's result is lost
+}
+
+// planKill makes p end before one of its writes, unless it makes too few.
+func (h *history) planKill(p *process) {
+	point := killPoints[h.IntN(len(killPoints))]
+	last := int64(1 + h.IntN(point.writes))
+	h.note("the process is killed before write number %d of %+v", last, point)
+	var counting atomic.Bool
+	var writes atomic.Int64
+	p.holdRequests(func(r request) bool {
+		if !r.writes() {
+			return false
+		}
+		if strings.Contains(r.key, point.after) {
+			counting.Store(true)
+		}
+		if counting.Load() && strings.Contains(r.key, point.key) && writes.Add(1) == last {
+			p.kill()
+		}
+		return false
+	})
 }
 
 // selection is what a request erases: the records of a person, or those with an address.
@@ -134,7 +174,7 @@ func (s selection) forRequest() forget.Selection {
 // eraseSomeone takes a backup first, since that is the one which brings erased rows back.
 func (h *history) eraseSomeone() {
 	h.takeBackup()
-	a := h.accounts[h.IntN(len(h.accounts))]
+	a := h.drawRecord()
 	s := selection{person: a.Person}
 	if h.oneIn(3) {
 		s = selection{email: a.Email}
