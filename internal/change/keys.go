@@ -59,7 +59,7 @@ var reaches = map[Section]map[Reach]string{
 	},
 	OfDecode: {
 		NoRows:  "registry import_paths mask",
-		Planned: "evolve max_columns record_type format message nanoseconds columns column_options others lenient xml unwrap unavailable_value truncates skip_schemas",
+		Planned: "evolve max_columns record_type format message nanoseconds connector nulls columns column_options others lenient xml unwrap unavailable_value truncates skip_schemas",
 		NewRows: "schema nano_timestamps debezium_types infer_numbers infer_times infer_from_tables",
 	},
 }

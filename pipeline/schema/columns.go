@@ -52,6 +52,10 @@ type keptField struct {
 	Numeric bool     `json:"numeric,omitempty"`
 	Record  string   `json:"record,omitempty"`
 	Aliases []string `json:"aliases,omitempty"`
+
+	// These affect only the columns that sinks add, so they need no version of their own.
+	Origin  string `json:"origin,omitempty"`
+	Default string `json:"default,omitempty"`
 }
 
 // formatVersion returns the oldest version of the format that can store the fields.
@@ -68,7 +72,7 @@ func keptFields(fields []column.Field) []keptField {
 	out := make([]keptField, 0, len(fields))
 	for _, f := range fields {
 		t := f.Type
-		out = append(out, keptField{f.ID, f.Name, t.Kind.String(), t.Precision, t.Scale, keptFields(t.Fields), t.Numeric, t.Name, f.Aliases})
+		out = append(out, keptField{f.ID, f.Name, t.Kind.String(), t.Precision, t.Scale, keptFields(t.Fields), t.Numeric, t.Name, f.Aliases, t.Origin, t.Default})
 	}
 	return out
 }
@@ -77,7 +81,7 @@ func keptFields(fields []column.Field) []keptField {
 func fields(kept []keptField) (out []column.Field, ok bool) {
 	for _, k := range kept {
 		below, known := fields(k.Fields)
-		t := column.Type{Kind: column.ParseKind(k.Type), Precision: k.Precision, Scale: k.Scale, Fields: below, Numeric: k.Numeric, Name: k.Record}
+		t := column.Type{Kind: column.ParseKind(k.Type), Precision: k.Precision, Scale: k.Scale, Fields: below, Numeric: k.Numeric, Name: k.Record, Origin: k.Origin, Default: k.Default}
 		if !known || t.Kind == 0 {
 			return nil, false
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/pipeline/codec"
+	"github.com/stream-arrow/twgd/pipeline/codec/avro"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/codec/json"
 )
@@ -54,6 +55,9 @@ type ValueConfig struct {
 	NanoTimestamps string `yaml:"nano_timestamps" default:"bigint" enum:"bigint|timestamp" doc:"Type of a new column for timestamps in nanoseconds from Avro, Arrow and Parquet, including INT96. bigint: nanoseconds since 1970. timestamp: microseconds, with finer values handled as nanoseconds says."`
 
 	DebeziumTypes string `yaml:"debezium_types" default:"logical" enum:"logical|encoded" doc:"Type of a new column for one of Debezium's own types, such as MicroTimestamp or ZonedTimestamp. logical: the matching date, time, timestamp, UUID, JSON or number. encoded: the number, text or struct that the record has, as sink connectors other than Debezium's store it."`
+
+	Connector string `yaml:"connector" default:"" enum:"|iceberg|jdbc|debezium_jdbc" example:"#iceberg" doc:"The sink connector of Kafka Connect whose tables the stream continues. New columns get the types that it would give them. With jdbc and debezium_jdbc, a replica keeps the value of a field that a record's schema lacks. debezium_jdbc also rounds times to microseconds."`
+	Nulls     string `yaml:"nulls" default:"keep" enum:"keep|default" doc:"Handling of a null in a field for which its Avro or Connect schema has a default. keep: store the null. default: store the default, as Kafka Connect does."`
 
 	Columns       map[string]string        `yaml:"columns" pattern:"^(boolean|bigint|double|text|bytes|uuid|date|time|timestamp|timestamp_ntz|json|decimal\\([0-9]{1,2}, ?[0-9]{1,2}\\)|(list|struct)[\\s\\S]*)$" form:"boolean, bigint, double, decimal(12,2), text, bytes, uuid, date, time, timestamp, timestamp_ntz, json, list<text> or struct<name: text>" example:"#{id: bigint, price: \"decimal(12,2)\", at: timestamp}" doc:"Column types by field name. If address is declared as struct, address.zip is a field of it. A record is rejected if a value cannot be converted exactly, unless lenient is set."`
 	ColumnOptions map[string]ColumnOptions `yaml:"column_options" example:"#{at: {epoch: ms, zone: UTC, date_order: dmy}, price: {round: nearest, empty_as_null: true, codes_as_numbers: true}}" doc:"Conversion options of declared columns, by column name."`
@@ -110,6 +114,9 @@ func (c *Config) Complete(d *config.File, path string, registries []RegistryConf
 	}
 	if c.Key.Given() && !d.Given(path+".key.debezium_types") {
 		c.Key.DebeziumTypes = c.Value.DebeziumTypes
+	}
+	if c.Key.Given() && !d.Given(path+".key.connector") {
+		c.Key.Connector = c.Value.Connector
 	}
 }
 
@@ -273,7 +280,9 @@ func (c *Config) Values(raw objstore.Bucket, stream string) *Values {
 	out.InferDoubles = v.InferNumbers == "double" || out.alwaysDouble
 	out.InferTimes = v.InferTimes == "timestamp" && !v.key
 	out.InferFromTables, out.Lenient = v.InferFromTables, v.Lenient
-	out.Frame, out.TruncateNanos = v.frame(), v.Nanoseconds == "truncate"
+	out.Frame = v.frame()
+	out.Connector = avro.Connector(v.Connector)
+	out.TruncateNanos = v.Nanoseconds == "truncate" || out.Connector == avro.DebeziumJDBCSink
 	out.NanoTimestamps = v.NanoTimestamps == "timestamp"
 	out.EncodedDebezium = v.DebeziumTypes == "encoded"
 	out.Others = othersByName[v.Others]

@@ -22,7 +22,8 @@ type encoding struct {
 // encodings has an entry for each supported value of Schema.Encoding.
 var encodings = map[string]encoding{
 	Avro: {name: "avro", schemaFile: true, typeName: avro.RecordName, warnings: avro.Warnings, format: func(v *Values) codec.Format {
-		format := avro.Format{NanoTimestamps: v.NanoTimestamps, TruncateNanos: v.TruncateNanos, EncodedDebezium: v.EncodedDebezium}
+		format := avro.Format{NanoTimestamps: v.NanoTimestamps, TruncateNanos: v.TruncateNanos, EncodedDebezium: v.EncodedDebezium,
+			Connector: v.Connector, NullDefaults: v.Unwrap.NullDefaults && !v.Unwrap.Connect} // envelopes.open has replaced them
 		return format.Declare(v.scalarColumns(), v.Conversions)
 	}},
 	XML:  {name: "xml", format: xmlFormat},

@@ -25,6 +25,8 @@ var inferredType = preference{
 		switch {
 		case stored.Kind == 0:
 		case stored.Kind == column.Text && field.Kind == column.JSON: // tables without a JSON type store documents as text
+		case stored.Kind == column.Text && field.Kind == column.List:
+			return column.Type{Kind: column.JSON}, true
 		case stored.Kind == column.Timestamp && field.Kind == column.LocalTimestamp: // no value would fit, which the sink reports
 		default:
 			stored.Fallback = nil

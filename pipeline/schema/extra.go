@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/stream-arrow/twgd/pipeline/codec/avro"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/codec/json"
 	"github.com/stream-arrow/twgd/sinks"
@@ -58,6 +59,8 @@ func (d *BatchDecoder) infer(t *topic, b *sinks.Batch) {
 	case len(values) == 0:
 	case d.Lenient:
 		d.lacks.fields = append(d.grownFields(t.shape.Fields, values), slices.DeleteFunc(d.guessFields(values, t.whole), isTaken)...)
+	case d.Connector == avro.IcebergSink && !d.keys:
+		d.lacks.fields = slices.DeleteFunc(d.inferLikeIceberg(values), isTaken)
 	default:
 		d.lacks.fields = slices.DeleteFunc(json.Format{ByValue: true, Doubles: d.InferDoubles, Times: d.InferTimes, AllIDs: d.keys}.Infer(values), isTaken)
 	}

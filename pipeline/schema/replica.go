@@ -13,6 +13,7 @@ import (
 //   - An unchanged value is taken from the event's field before, if that has it.
 //   - A record with fields that cannot be decoded has a row with the others, since a later record may
 //     leave them unchanged. Its column.Refusal tells the sink to reject it.
+//   - With a JDBC sink as the Connector, the fields that a record's schema lacks are unchanged.
 //   - A truncate event has a column.Refusal too, unless Unwrapping.Truncates is set.
 //   - If valueKey names fields, the rows of change events have them in column.Before.
 func (v *Values) ForReplica(valueKey []string) *Values {
@@ -72,7 +73,7 @@ func resized(b *column.Batch, rows int) *column.Batch {
 // that to a replica.
 func (s *slicer) refuseFields(i int, value []byte, reason, detail string) {
 	if p, ok := s.program.(codec.ReplicaProgram); ok && s.d.Unwrap.Replica && p.AppendPartial(s.d.batch, value) == nil {
-		s.d.noteChange(i, p, reason+": "+detail)
+		s.d.noteChange(i, p, s.t.programs[s.ref].absent, reason+": "+detail)
 	} else {
 		s.refuse(i, reason, detail)
 	}

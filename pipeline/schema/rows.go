@@ -173,8 +173,8 @@ func mergeRefused(values, keys []Refused, n int) []Refused {
 	return slices.CompactFunc(values, func(a, b Refused) bool { return a.Index == b.Index })
 }
 
-// noteChange remembers the event that a program has just decoded.
-func (d *BatchDecoder) noteChange(row int, p codec.Program, refusal string) {
+// noteChange remembers the event that a program has just decoded. absent is as in columnProgram.
+func (d *BatchDecoder) noteChange(row int, p codec.Program, absent []string, refusal string) {
 	changes, ok := p.(codec.ReplicaProgram)
 	if !ok { // a replica's values may be in any encoding
 		return
@@ -197,6 +197,9 @@ func (d *BatchDecoder) noteChange(row int, p codec.Program, refusal string) {
 		}
 	}
 	c.Unchanged = append([]string(nil), c.Unchanged...)
+	if c.Operation != 'd' && c.Operation != 't' {
+		c.Unchanged = append(c.Unchanged, absent...)
+	}
 	d.changes = append(d.changes, change{row, c, refusal})
 }
 

@@ -104,7 +104,7 @@ func (s *slicer) add(i int, r *record.Record) {
 			s.complete()
 			s.refuseFields(i, value, reasonOf(err), located(r, d.nameOf(ref)+err.Error()))
 		} else if d.Unwrap.FindsUnchanged() {
-			d.noteChange(i, s.program, "")
+			d.noteChange(i, s.program, s.t.programs[ref].absent, "")
 		}
 	}
 }

@@ -36,6 +36,8 @@ type Unwrapping struct {
 	Truncates bool
 	// IgnoresTruncates means that this refusal is sinks.FilteredOut, so the events are not rejected.
 	IgnoresTruncates bool
+	// NullDefaults means that a null is replaced with the default that the value's schema has for its field.
+	NullDefaults bool
 	// Snapshots means that a replica applies the truncate records of a source with snapshots. Otherwise they are refused.
 	Snapshots bool
 	// Placeholder is what change events have instead of an unchanged value.
@@ -65,6 +67,9 @@ func (v *ValueConfig) completeUnwrap(d *config.File, path string) {
 	if d.Given(path+".truncates") && v.Truncates != "reject" && (v.key || v.Unwrap != "debezium") {
 		d.Problem(path+".truncates", config.Problem{Text: "applies only to values with unwrap: debezium"})
 	}
+	if v.Nulls == "default" && v.Registry == "" && v.Format != "avro" && v.Unwrap == "" {
+		d.Problem(path+".nulls", config.Problem{Text: "needs a schema with defaults: format: avro, a registry, or unwrap"})
+	}
 	for name := range v.Columns {
 		if u := v.unwrapping(); u.reserves(name) {
 			d.Problem(path+".columns."+name, config.Problem{Text: "reserved column name with " + u.setting() + "; without a declaration, the field is stored in " + column.Extra})
@@ -76,7 +81,7 @@ func (v *ValueConfig) unwrapping() Unwrapping {
 	return Unwrapping{Connect: v.Unwrap != "" && v.Format == "json", Debezium: v.Unwrap == "debezium" && !v.key,
 		Flattened: v.Unwrap != "debezium" && v.UnavailableValue != "", Placeholder: cmp.Or(v.UnavailableValue, DefaultPlaceholder),
 		Scalars: v.key && v.encoding() == JSON, Text: v.Format == "text", Truncates: v.Truncates == "apply" || v.snapshots, Snapshots: v.snapshots,
-		IgnoresTruncates: v.Truncates == "ignore"}
+		IgnoresTruncates: v.Truncates == "ignore", NullDefaults: v.Nulls == "default"}
 }
 
 // FindsUnchanged reports whether the placeholder in a field marks an unchanged value.
@@ -205,6 +210,7 @@ func (e *envelopes) open(u Unwrapping, value []byte) (s *inlineSchema, payload [
 	if e.buffer == nil {
 		e.buffer = []byte{} // a struct without fields takes no bytes
 	}
+	s.parsed.NullDefaults = u.NullDefaults
 	e.buffer, err = s.parsed.AppendAvro(e.buffer[:0], payload)
 	return s, e.buffer, err
 }

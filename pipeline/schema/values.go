@@ -15,6 +15,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/tabledef"
 	"github.com/stream-arrow/twgd/pipeline/codec"
+	"github.com/stream-arrow/twgd/pipeline/codec/avro"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/codec/json"
 	"github.com/stream-arrow/twgd/pipeline/codec/xml"
@@ -53,7 +54,8 @@ type Values struct {
 	TruncateNanos  bool  // timestamps lose their digits beyond microseconds
 	NanoTimestamps bool  // see avro.Format
 
-	EncodedDebezium bool // see avro.Format
+	EncodedDebezium bool           // see avro.Format
+	Connector       avro.Connector // whose tables the stream continues, if any
 
 	XML    xml.Mapping
 	Unwrap Unwrapping
@@ -115,7 +117,8 @@ type columnProgram struct {
 	schema Schema
 	stale  bool // it was for fewer columns
 
-	schemaless bool // as in Unwrapping.schemaless
+	schemaless bool     // as in Unwrapping.schemaless
+	absent     []string // the columns that the schema lacks, if they keep their values; see Values.keepsAbsent
 }
 
 // denial says why the values of a schema are refused.
@@ -346,6 +349,9 @@ func (d *BatchDecoder) add(ctx context.Context, kept columns, t *topic, ref Ref,
 		return d.unusable(ref, err)
 	}
 	t.programs[ref] = &columnProgram{schema: s, schemaless: schemaless}
+	if d.keepsAbsent() && s.Encoding == Avro && !schemaless {
+		t.programs[ref].absent = absentFields(t.shape, writer)
+	}
 	d.compiledFor(t)[ref] = program
 	return nil
 }

@@ -42,6 +42,13 @@ type Format struct {
 	// as a long for a MicroTimestamp. A column that has the logical type keeps receiving it.
 	EncodedDebezium bool
 
+	// Connector gives new columns the types that a sink connector would, and sets Origin and Default in column.Type.
+	Connector Connector
+
+	// NullDefaults replaces a null with the default of its field in the writer's schema, as Kafka Connect does. It
+	// applies to fields of one scalar type other than fixed.
+	NullDefaults bool
+
 	declared    []column.Field // see Declare
 	conversions map[string]column.Conversion
 }
@@ -69,7 +76,7 @@ func (f Format) Compile(s codec.Schema, shape *column.Shape) (codec.Program, err
 	if writer.name != "" && reader.field(column.RecordType) == nil {
 		fillRecordType(ops, shape, writer.name)
 	}
-	return &program{shape: shape, extra: shape.Index(column.Extra), fields: ops, writer: writer}, nil
+	return &program{shape: shape, extra: shape.Index(column.Extra), fields: ops, writer: writer, nulls: f.nullFiller(writer)}, nil
 }
 
 // fillRecordType makes the column for the record type, if there is one, receive name instead of null.
@@ -88,7 +95,7 @@ func (f Format) resolve(s codec.Schema) (writer, reader *schema, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	f.markNanos(writer, map[*schema]bool{})
+	f.markSemantics(writer, map[*schema]bool{})
 	if f.Reader.Text == "" {
 		if writer.kind != "record" {
 			writer = wrap(writer)
@@ -99,7 +106,7 @@ func (f Format) resolve(s codec.Schema) (writer, reader *schema, err error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("the reader's schema: %w", err)
 	}
-	f.markNanos(reader, map[*schema]bool{})
+	f.markSemantics(reader, map[*schema]bool{})
 	if err := avro.CheckCompatibility(written, wanted); err != nil {
 		return nil, nil, err
 	}
@@ -123,6 +130,7 @@ type program struct {
 	extra  int // the column of what does not fit; -1 if there is none
 	fields []op
 	writer *schema
+	nulls  *nullFiller // nil unless nulls are replaced
 	decoder
 }
 
@@ -130,6 +138,9 @@ type program struct {
 func (p *program) Append(to *column.Batch, value []byte) error {
 	if to.Shape() != p.shape {
 		return codec.ErrShape
+	}
+	if p.nulls != nil {
+		value = p.nulls.fill(value)
 	}
 	p.begin(value, column.Pad(&p.padded, value))
 	rows := to.Rows()

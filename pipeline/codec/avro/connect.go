@@ -17,6 +17,8 @@ type semantic struct {
 	unit     time.Duration  // of a time that is carried as a number
 	debezium bool           // the type is one of Debezium's own
 	truncate bool           // digits beyond microseconds are dropped
+	round    bool           // with truncate: to the nearest microsecond
+	verbatim bool           // JSON keeps its white space
 	scale    int            // of a decimal that is carried as bytes
 	scratch  *column.Column // of typ, for rendering JSON
 }
@@ -25,6 +27,7 @@ const (
 	day = 24 * time.Hour
 
 	connectName   = "connect.name"
+	connectType   = "connect.type"
 	connectNumber = "org.apache.kafka.connect.data.Decimal"
 	variableScale = "io.debezium.data.VariableScaleDecimal"
 )

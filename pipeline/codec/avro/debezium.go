@@ -78,7 +78,7 @@ func (f changeFormat) Compile(s codec.Schema, shape *column.Shape) (codec.Progra
 }
 
 func (f changeFormat) compileRow(row *schema, shape *column.Shape) rowProgram {
-	p := rowProgram{program: program{shape: shape, extra: shape.Index(column.Extra), writer: row}}
+	p := rowProgram{program: program{shape: shape, extra: shape.Index(column.Extra), writer: row, nulls: f.format.nullFiller(row)}}
 	if row != nil {
 		p.ops = compileRecord(row, row, shape.Fields, "")
 		f.format.declareOps(p.ops, shape.Fields)

@@ -54,6 +54,8 @@ func (s *schema) warnings(out []string, path string, seen map[*schema]bool) []st
 // annotate sets the semantic type of s, or the reason why the node's logical type is ignored.
 func (s *schema) annotate(n *avro.SchemaNode) {
 	name, _ := n.Props[connectName].(string)
+	narrower, _ := n.Props[connectType].(string)
+	s.origin = cmp.Or(name, narrower)
 	switch s.semantic = semanticOf(n, s); {
 	case s.logical != "" || s.semantic != nil:
 	case n.Props[irregularDecimal] != nil || name == connectNumber:

@@ -8,10 +8,11 @@ import (
 	"strconv"
 )
 
-// Attributes in which mend records the logical types that it hides from the parser.
+// Attributes in which mend records what it hides from the parser.
 const (
 	irregularDecimal = "twgd.irregularDecimal"
 	misplacedType    = "twgd.misplacedType"
+	hiddenDefault    = "twgd.default" // as JSON text
 )
 
 // mend returns the text of a schema without what the parser refuses although Avro's specification
@@ -60,6 +61,10 @@ func mendSchema(schema any, writer bool) {
 					f[misplacedType] = name
 				}
 				delete(f, "logicalType")
+				if writer && f["default"] != nil {
+					text, _ := json.Marshal(f["default"]) // it was read from JSON
+					f[hiddenDefault] = string(text)
+				}
 				mendSchema(f, writer)
 			}
 		}

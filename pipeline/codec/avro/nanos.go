@@ -18,21 +18,24 @@ func (s *schema) nanos() *semantic {
 	return nil
 }
 
-// markNanos applies Format.NanoTimestamps and Format.TruncateNanos to a schema and all below it.
-func (f Format) markNanos(s *schema, seen map[*schema]bool) {
-	if !f.NanoTimestamps && !f.TruncateNanos || seen[s] {
+// markSemantics applies the options for semantic types to a schema and all below it.
+func (f Format) markSemantics(s *schema, seen map[*schema]bool) {
+	likeDebezium := f.Connector == DebeziumJDBCSink
+	if !f.NanoTimestamps && !f.TruncateNanos && !likeDebezium || seen[s] {
 		return
 	}
 	if seen[s] = true; f.NanoTimestamps && s.nanos() != nil {
 		s.semantic = s.nanos()
 	}
 	if s.semantic != nil {
-		s.semantic.truncate = f.TruncateNanos
+		s.semantic.truncate = f.TruncateNanos || likeDebezium
+		s.semantic.round = likeDebezium
+		s.semantic.verbatim = likeDebezium
 	}
 	for _, field := range s.fields {
-		f.markNanos(field.schema, seen)
+		f.markSemantics(field.schema, seen)
 	}
 	for _, branch := range s.branches {
-		f.markNanos(branch, seen)
+		f.markSemantics(branch, seen)
 	}
 }

@@ -27,6 +27,7 @@ type schema struct {
 
 	semantic *semantic // see connect.go
 	ignored  string    // why a stated logical type does not apply
+	origin   string    // the name of the type in Kafka Connect, if Avro has no such type
 
 	leaf *leaf // see document.go
 }
@@ -37,6 +38,8 @@ type field struct {
 	schema  *schema
 	// fallback is the default, encoded; nil if there is none.
 	fallback []byte
+	// writersDefault is the same for a writer's schema; see encodeWritersDefault.
+	writersDefault []byte
 	// misplaced is a logical type that was set on the field instead of its type.
 	misplaced string
 }
@@ -143,6 +146,8 @@ func (p *parser) fields(nodes []avro.SchemaField, namespace string) ([]field, er
 		}
 		f := field{name: n.Name, aliases: n.Aliases, schema: s}
 		f.misplaced, _ = n.Props[misplacedType].(string)
+		written, _ := n.Props[hiddenDefault].(string)
+		f.writersDefault = encodeWritersDefault(s, written)
 		if n.HasDefault {
 			if f.fallback, err = encodeDefault(n); err != nil {
 				return nil, fmt.Errorf("the default of field %s: %w", n.Name, err)

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -22,8 +23,9 @@ const (
 // if the result is out of range.
 func (m *semantic) split(ticks int64) (micros, nanos int64, ok bool) {
 	if unit := int64(m.unit / time.Microsecond); unit == 0 {
-		if micros, nanos = ticks/1000, ticks%1000; m.truncate {
-			micros, nanos = micros+min(max(nanos, -1), 0), 0 // toward the past, as cutting off the digits of the text does
+		micros, nanos = ticks/1000, ticks%1000
+		if m.truncate {
+			micros, nanos = m.shorten(micros, nanos), 0
 		}
 	} else if micros = ticks * unit; micros/unit != ticks {
 		return 0, 0, false
@@ -32,6 +34,19 @@ func (m *semantic) split(ticks int64) (micros, nanos int64, ok bool) {
 		return micros, nanos, ticks >= 0 && micros < dayMicros
 	}
 	return micros, nanos, micros >= firstMicros && micros < endMicros
+}
+
+// shorten returns the whole microseconds for a time whose nanoseconds have the sign of its microseconds.
+func (m *semantic) shorten(micros, nanos int64) int64 {
+	if nanos < 0 { // toward the past, as cutting off the digits of the text does
+		micros--
+		nanos += 1000
+	}
+	endsDay := m.typ.Kind == column.Time && micros+1 == dayMicros
+	if m.round && nanos >= 500 && !endsDay {
+		micros++
+	}
+	return micros
 }
 
 // shortens reports whether split drops digits of a count.
@@ -161,6 +176,21 @@ func withoutNanos(text []byte) []byte {
 	return slices.Concat(text[:len(text)-len(fraction)+6], rest)
 }
 
+// rounded returns the text of a time with the nearest microsecond. It is nil if the text is invalid, or if the result
+// would be out of range.
+func (m *semantic) rounded(text []byte) []byte {
+	layout := strings.Trim(layouts[m.typ.Kind], `"`)
+	if m.typ.Kind == column.Timestamp {
+		layout = time.RFC3339Nano
+	}
+	at, err := time.Parse(layout, string(text))
+	near := at.Round(time.Microsecond)
+	if err != nil || near.Year() > 9999 || m.typ.Kind == column.Time && near.Day() != at.Day() {
+		return nil
+	}
+	return near.AppendFormat(nil, layout)
+}
+
 func (d *decoder) spellText(m *semantic, i int) int {
 	text, i := d.prefixed(i)
 	if i < 0 || !utf8.Valid(text) {
@@ -168,6 +198,10 @@ func (d *decoder) spellText(m *semantic, i int) int {
 	}
 	switch m.typ.Kind {
 	case column.JSON:
+		if m.verbatim && json.Valid(text) {
+			d.out = append(d.out, bytes.TrimSpace(text)...)
+			return i
+		}
 		out := bytes.NewBuffer(d.out)
 		if json.Compact(out, text) != nil {
 			return -1
@@ -180,7 +214,14 @@ func (d *decoder) spellText(m *semantic, i int) int {
 	if m.truncate {
 		short := withoutNanos(text)
 		zeros := bytes.Count(text, []byte("0")) - bytes.Count(short, []byte("0"))
-		text, d.shortened = short, d.shortened || len(text)-len(short) > zeros
+		loses := len(text)-len(short) > zeros
+		d.shortened = d.shortened || loses
+		if loses && m.round {
+			if near := m.rounded(text); near != nil {
+				short = near
+			}
+		}
+		text = short
 	}
 	d.out = column.AppendQuoted(d.out, text)
 	return i

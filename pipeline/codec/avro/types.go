@@ -16,15 +16,23 @@ type typer struct {
 	types int
 
 	encodedDebezium bool // see Format.EncodedDebezium
+	connector       Connector
 }
 
-func (f Format) typer() *typer { return &typer{encodedDebezium: f.EncodedDebezium} }
+func (f Format) typer() *typer {
+	return &typer{encodedDebezium: f.EncodedDebezium, connector: f.Connector}
+}
 
 // fields returns the columns of a record. A field that can only be null has none.
 func (t *typer) fields(record *schema) []column.Field {
 	t.open = append(t.open, record)
 	out := record.columns(t.column)
 	t.open = t.open[:len(t.open)-1]
+	if len(t.open) == 0 && (t.connector == JDBCSink || t.connector == DebeziumJDBCSink) {
+		for i, f := range out {
+			out[i].Type.Default = record.field(f.Name).defaultAs(f.Type)
+		}
+	}
 	return out
 }
 
@@ -68,6 +76,11 @@ func (t *typer) column(s *schema) column.Type {
 	if t.types++; t.types > maxTypes || slices.Contains(t.open, s) {
 		return column.Type{Kind: column.JSON}
 	}
+	return t.connector.adapt(s, t.withFallback(s))
+}
+
+// withFallback returns the column type of s. If s has a semantic type, that and its carrier are the two alternatives.
+func (t *typer) withFallback(s *schema) column.Type {
 	out := t.plain(s)
 	if !out.Union {
 		out.Name = s.branchName()
@@ -82,7 +95,7 @@ func (t *typer) column(s *schema) column.Type {
 	}
 	logical := s.semantic.typ
 	logical.Name, logical.Partial = out.Name, logical.Kind != column.JSON
-	if t.encodedDebezium && s.semantic.debezium {
+	if t.encodedDebezium && s.semantic.debezium || t.connector.keepsEncoded(s) {
 		out.Fallback = &logical
 		return out
 	}

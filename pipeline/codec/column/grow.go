@@ -222,6 +222,7 @@ func (g *grower) merge(have, writer Type, path string, depth int) Type {
 		g.misfit(path, Closed, have, writer)
 	default:
 		have.Kind, have.Precision = writer.Kind, writer.Precision
+		have.Origin = writer.Origin
 		g.changed = true
 	}
 	g.partial = g.partial || writer.Partial && have.Kind == writer.Kind

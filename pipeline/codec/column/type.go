@@ -56,6 +56,12 @@ type Type struct {
 	Length int
 	// Name is what the type is called as a branch of a union. A shape keeps it only for a Struct.
 	Name string
+	// Origin is the name of the writer's type in Kafka Connect, such as int16 or io.debezium.time.ZonedTime. It is set
+	// only if the stream replaces a sink connector, and the column that this connector would add depends on it.
+	Origin string
+	// Default is the default of the writer's field, as JSON. It is set only if the stream replaces a JDBC sink, which
+	// gives it to a new column.
+	Default string
 
 	// The remaining fields describe a writer's type to Shape.Grow. They are zero in a shape.
 

@@ -27,6 +27,9 @@ func (n *node) mismatch() error {
 
 // append translates a value. A missing one is nil.
 func (s *Schema) append(dst []byte, n *node, value []byte) ([]byte, error) {
+	if s.NullDefaults && (value == nil || value[0] == 'n') {
+		value = n.forNull
+	}
 	switch null := value == nil || value[0] == 'n'; {
 	case null && n.nullable:
 		return append(dst, 0), nil

@@ -1,6 +1,7 @@
 package connect
 
 import (
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -22,6 +23,7 @@ type definition struct {
 	Type       string            `json:"type"`
 	Name       string            `json:"name"`
 	Field      string            `json:"field"`
+	Default    json.RawMessage   `json:"default"`
 	Parameters map[string]string `json:"parameters"`
 	Fields     []*definition     `json:"fields"`
 	Items      *definition       `json:"items"`
@@ -34,8 +36,9 @@ type node struct {
 	avro     avroType
 	path     string // for errors
 	nullable bool
-	bits     int  // of an integer
-	decimal  bool // bytes that hold an unscaled number
+	forNull  []byte // the default as JSON, or nil
+	bits     int    // of an integer
+	decimal  bool   // bytes that hold an unscaled number
 	scale    int
 	item     *node // of an array or a map
 
@@ -54,14 +57,16 @@ type avroType struct {
 	Items       any         `json:"items,omitempty"`
 	Values      any         `json:"values,omitempty"`
 	ConnectName string      `json:"connect.name,omitempty"`
+	ConnectType string      `json:"connect.type,omitempty"`
 	LogicalType string      `json:"logicalType,omitempty"`
 	Precision   int         `json:"precision,omitempty"`
 	Scale       *int        `json:"scale,omitempty"`
 }
 
 type avroField struct {
-	Name string `json:"name"`
-	Type any    `json:"type"`
+	Name    string          `json:"name"`
+	Type    any             `json:"type"`
+	Default json.RawMessage `json:"default,omitempty"`
 }
 
 // reference returns the type for use in another: an avroType, or its union with null.
@@ -70,6 +75,27 @@ func (n *node) reference() any {
 		return []any{"null", n.avro}
 	}
 	return n.avro
+}
+
+// avroDefault returns the default of a scalar as Avro spells it, or nil.
+func (n *node) avroDefault() json.RawMessage {
+	switch {
+	case n.forNull == nil || n.avro.Type == "record" || n.item != nil:
+		return nil
+	case n.avro.Type != "bytes":
+		return n.forNull
+	}
+	sized, ok := new(Schema).appendScalar(nil, n, n.forNull)
+	if !ok {
+		return nil
+	}
+	_, length := binary.Varint(sized)
+	characters := make([]rune, len(sized)-length)
+	for i, b := range sized[length:] {
+		characters[i] = rune(b)
+	}
+	text, _ := json.Marshal(string(characters)) // a string cannot fail
+	return text
 }
 
 var primitives = map[string]struct {
@@ -85,6 +111,8 @@ var primitives = map[string]struct {
 type Schema struct {
 	// Avro is the text of the equivalent Avro schema. All its fields and elements are nullable.
 	Avro string
+	// NullDefaults makes AppendAvro replace a null with the default of its type, as JsonConverter does.
+	NullDefaults bool
 
 	root         *node
 	text, binary []byte // scratch space
@@ -135,7 +163,7 @@ func (p *parser) parse(d *definition, path string, depth int) (n *node, err erro
 	case depth > maxDepth:
 		return nil, fmt.Errorf("it has more than %d levels of nesting", maxDepth)
 	}
-	n = &node{avro: avroType{Type: d.Type, ConnectName: d.Name}, path: path, nullable: true}
+	n = &node{avro: avroType{Type: d.Type, ConnectName: d.Name}, path: path, nullable: true, forNull: d.Default}
 	switch {
 	case d.Type == "struct":
 		return n, p.record(n, d, depth)
@@ -157,6 +185,9 @@ func (p *parser) parse(d *definition, path string, depth int) (n *node, err erro
 			return nil, invalid(path, "the type is missing or not one of Kafka Connect's")
 		}
 		n.avro.Type, n.bits = primitive.avro, primitive.bits
+		if n.bits > 0 && n.bits < 32 {
+			n.avro.ConnectType = d.Type
+		}
 	}
 	return n, err
 }
@@ -184,7 +215,7 @@ func (p *parser) record(n *node, d *definition, depth int) error {
 			}
 			below.nullable = d.Name != variableScaleName
 			n.index[f.Field], n.fields = len(n.fields), append(n.fields, below)
-			n.avro.Fields = append(n.avro.Fields, avroField{f.Field, below.reference()})
+			n.avro.Fields = append(n.avro.Fields, avroField{f.Field, below.reference(), below.avroDefault()})
 		}
 		p.names = p.names[:len(p.names)-1]
 	}
