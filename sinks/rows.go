@@ -54,6 +54,8 @@ type RowLayout struct {
 	// in UTC, base64 to bytes, and an object to a struct whose names differ in case. The row of a delete may have
 	// the fields of its key.
 	Converted bool
+	// OmitsFields means that the sink is configured to leave out the fields, and the members of structs, that have no column.
+	OmitsFields bool
 	// Renamed pairs the names that one column, or one member of a struct, has had. Its field may have any of them.
 	Renamed [][2]string
 }

@@ -25,6 +25,7 @@ type Config struct {
 	Table            string           `yaml:"table" required:"set the destination table" pattern:"." form:"namespace.table" example:"sales.orders" doc:"Destination table. {topic} stands for the topic's name, and gives each topic its own table. Without a namespace, default is used."`
 	RenameTopic      *topicname.Rules `yaml:"rename_topic" example:"#" doc:"Rules that change what {topic} stands for, applied in order."`
 	Create           bool             `yaml:"create" default:"true" doc:"Create the namespace and table if they are missing, and add and widen columns. If false, the sink blocks until the table fits."`
+	Columns          string           `yaml:"columns" default:"all" enum:"all|filled|existing" doc:"Which fields get a column. all: every field of the topic or the query. filled: each field as soon as a row has a value for it. existing: none; fields and members of structs that the table lacks are not stored, not even in _extra. A table without columns for fields gets those of its first rows. The last two need keep: all."`
 	Location         string           `yaml:"location" default:"" pattern:"^([a-z0-9]+://[^?#]+)?$" form:"a URL without a query, such as s3://bucket/warehouse" example:"#s3://lake/warehouse" doc:"Folder below which new tables are stored, as namespace/table. If empty, the catalog decides; Glue then needs a database that has a location."`
 	FormatVersion    int              `yaml:"format_version" default:"2" min:"2" max:"3" doc:"Iceberg format version of a table that the sink creates. Version 3 has row lineage and default values, and fewer engines read it. It is the default for keep: latest on Unity Catalog. To upgrade an existing table, set its property format-version."`
 	Types            string           `yaml:"types" auto:"portable on Unity Catalog, otherwise native" enum:"native|portable" example:"#portable" doc:"Types of the metadata columns that the sink creates. portable: those that every major catalog accepts, with _twg_record_id as binary and no required nested fields. native: _twg_record_id is a uuid. Existing columns keep their types. The default in version 2 is portable."`
@@ -48,6 +49,9 @@ type Config struct {
 
 	stream metacol.Stream
 }
+
+// adding has the values of the option columns.
+var adding = map[string]mapping.Adding{"all": mapping.AddsAll, "filled": mapping.AddsFilled, "existing": mapping.AddsFirst}
 
 // Values of lost_coverage.
 const (
@@ -115,6 +119,9 @@ func (c *Config) Check(report config.Report) {
 	c.RenameTopic.Check(c.Table, report)
 	c.checkService(report)
 	c.checkKeep(report)
+	if adding[c.Columns] != mapping.AddsAll && (c.KeepsLatest() || !c.Typed()) {
+		report("columns", "", c.Columns+" needs rows: typed and keep: all; for a replica, select the fields in a derived table")
+	}
 	c.metadata().Check(c.Typed(), report)
 	c.checkPartitionBy(c.PartitionBy, report)
 	c.Overrides.Check(c.Table, report, c.checkOverride)

@@ -115,7 +115,11 @@ func (t *table) layout(shape *column.Shape) (*parquetfile.Layout, error) {
 
 // fit is Encoder.Fit for this version.
 func (v *view) fit(l *parquetfile.Layout, partial bool) (mapping.Fit, error) {
-	return v.sink.shared.Encoder.Fit(v.columns, len(v.writers()) > 0, l, partial)
+	fit, err := v.sink.shared.Encoder.Fit(v.columns, len(v.writers()) > 0, l, partial)
+	if err == nil && v.columns.Reopens(fit) {
+		return fit, blocked("columns: existing forbids these changes: %s", tablesink.Brief(fit.Changes))
+	}
+	return fit, err
 }
 
 // Evolve implements lakehouse.Table.

@@ -96,7 +96,7 @@ func (s *Sink) partitionWarnings() (out []string) {
 
 // columnsOf returns the columns of a table, or of one that does not exist yet if m is nil.
 func (s *Sink) columnsOf(m *catalog.Metadata) *mapping.Table {
-	return mapping.Of(m).With(mapping.Rules{Portable: s.config.Types == "portable", LowerCase: s.known.LowerCase})
+	return mapping.Of(m).With(mapping.Rules{Portable: s.config.Types == "portable", LowerCase: s.known.LowerCase, Adds: adding[s.config.Columns]})
 }
 
 // warnIfLarge warns while the table can still be loaded to expire its snapshots.

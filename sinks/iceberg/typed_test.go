@@ -192,6 +192,31 @@ func TestColumnReplacedDuringLoad(t *testing.T) {
 	l.values(s, 1, `n="-10000000000"`)
 }
 
+func TestExistingColumnsStayAsTheyAre(t *testing.T) {
+	l := newLake(t, startFake(t))
+	l.config.Rows = "typed"
+	l.config.Columns = "existing"
+	s := l.sink()
+	id, mail, ssn := field("id", column.Int32), field("mail", column.Text), field("ssn", column.Text)
+	l.write(s, typed(rows(p0, 0, 1), id, mail))
+	l.write(s, typed(rows(p0, 1, 2), ssn, id, mail))
+	l.columns("id int, mail string")
+	l.values(s, 1, `id=-1 mail="\"é1\""`)
+
+	// A waiting load does not bring a dropped column back.
+	b := typed(rows(p0, 2, 3), id, mail)
+	w := l.begin(s, b)
+	m := l.meta()
+	fields := slices.DeleteFunc(m.Schema().Fields(), func(f ice.NestedField) bool { return f.Name == "mail" })
+	must(l.client.Commit(t.Context(), l.name, m.Change().SetSchema(ice.NewSchema(m.CurrentSchemaID+1, fields...))))
+	if err := l.try(w); sinks.KindOf(err) != sinks.Fenced {
+		t.Fatalf("got %v, want the load to be discarded", err)
+	}
+	l.write(s, b)
+	l.columns("id int")
+	l.values(s, 2, "id=0")
+}
+
 func testExistingTable(t *testing.T, l *lake) {
 	l.config.Rows, l.config.PartitionBy = "typed", []string{"hour(__kafka_timestamp)"}
 	must(l.client.Create(t.Context(), l.name, ice.NewSchema(0,

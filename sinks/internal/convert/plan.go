@@ -24,6 +24,7 @@ type Converter struct {
 	alters bool // the sink may add and widen columns
 	open   bool // records may have fields that the shape lacks, in column.Extra
 	stored bool // see ForStored
+	closed bool // see mapping.Table.Closed
 
 	mu   sync.Mutex
 	plan *plan
@@ -31,13 +32,28 @@ type Converter struct {
 
 // New returns a Converter. alters says whether the sink may add and widen columns.
 func New(shape *column.Shape, table *mapping.Table, alters bool) *Converter {
-	c := &Converter{shape: shape, table: table, alters: alters, open: shape.Index(column.Extra) >= 0}
+	c := &Converter{shape: shape, table: table, alters: alters, open: shape.Index(column.Extra) >= 0, closed: table.Closed()}
 	c.plan = c.newPlan(nil, false)
 	return c
 }
 
 // Shape returns the shape of the rows that were converted last. It is the original one if they needed no conversion.
 func (c *Converter) Shape() *column.Shape { return c.current().shape }
+
+// ShapeKeeping is like Shape, but has each field for which another version of the table has a column, even if this
+// version would leave it out.
+func (c *Converter) ShapeKeeping(other *mapping.Table) *column.Shape {
+	var kept []string
+	for _, i := range c.current().omitted {
+		if name := c.shape.Fields[i].Name; other.Has(name) {
+			kept = append(kept, name)
+		}
+	}
+	if len(kept) == 0 {
+		return c.Shape()
+	}
+	return c.grow(kept, false).shape
+}
 
 // Outdated reports whether the rows would have other types for another version of the table.
 func (c *Converter) Outdated(table *mapping.Table) bool {
@@ -81,7 +97,8 @@ type plan struct {
 	slots []slot // for each field of shape
 	extra int    // the field column.Extra, or -1
 
-	wanted    []string       // the names in column.Extra or in the keys of deletes that were given a slot
+	omitted   []int          // the fields of the original shape that get no column, or none yet
+	wanted    []string       // the names in column.Extra, in the keys of deletes or of omitted fields that were given a slot
 	addsExtra bool           // column.Extra is not in the original shape
 	byName    map[string]int // the slots
 	taken     map[int]bool   // the ids of the columns that have a slot
@@ -127,11 +144,18 @@ func (c *Converter) newPlan(wanted []string, addsExtra bool) *plan {
 	columns := c.table.Schema().Fields()
 	for i, at := range c.table.Match(columns, names(c.shape.Fields)) {
 		f := c.shape.Fields[i]
+		if at < 0 && !metacol.Own(f.Name) && (c.closed || c.table.AddsOnlyFilled()) {
+			if !slices.Contains(wanted, f.Name) {
+				p.omitted = append(p.omitted, i)
+				continue
+			}
+			p.wanted = append(p.wanted, f.Name)
+		}
 		if f.Type.Kind == column.Time && (at < 0 || mapping.ValueType(columns[at].Type).Kind == column.Int64) {
 			p.addTime(f, slot{target: unchanged(f.Type), field: i}, wanted)
-			if at >= 0 {
-				p.slots[i].column = columns[at].Name
-				p.slots[i].required = columns[at].Required
+			if added := &p.slots[len(p.slots)-1]; at >= 0 {
+				added.column = columns[at].Name
+				added.required = columns[at].Required
 				p.taken[columns[at].ID] = true
 			}
 			continue
@@ -174,7 +198,8 @@ func (c *Converter) newPlan(wanted []string, addsExtra bool) *plan {
 		extra := column.Field{Name: column.Extra, Type: column.Type{Kind: column.JSON}}
 		p.add(extra, slot{target: unchanged(extra.Type), field: -1})
 	}
-	if p.extra = p.shape.Index(column.Extra); len(p.slots) == len(c.shape.Fields) && !slices.ContainsFunc(p.slots, func(s slot) bool { return s.converts }) {
+	p.extra = p.shape.Index(column.Extra)
+	if len(p.omitted) == 0 && len(p.slots) == len(c.shape.Fields) && !slices.ContainsFunc(p.slots, func(s slot) bool { return s.converts }) {
 		p.shape = c.shape
 	}
 	c.connectKey(p)

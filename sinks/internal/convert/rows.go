@@ -75,6 +75,11 @@ func (c *Converter) wanted(p *plan, values *column.Batch) (out []string) {
 			}
 		}
 	}
+	for _, i := range p.omitted {
+		if !c.closed && hasValue(values.Column(i)) {
+			out = append(out, c.shape.Fields[i].Name)
+		}
+	}
 	if p.vacant && hasDeletes(values) {
 		for _, name := range c.keyFields() {
 			if _, ok := c.vacantColumn(p, name); ok {
@@ -87,6 +92,15 @@ func (c *Converter) wanted(p *plan, values *column.Batch) (out []string) {
 
 func hasDeletes(values *column.Batch) bool { return slices.Contains(values.Root().Valid(), 0) }
 
+func hasValue(c *column.Column) bool {
+	for row := range c.Rows() {
+		if !c.Value(row).Null() {
+			return true
+		}
+	}
+	return false
+}
+
 // run is the conversion of one batch.
 type run struct {
 	*plan
@@ -95,6 +109,7 @@ type run struct {
 	batch      *sinks.Batch
 	columns    []*column.Column // for each slot
 	filled     []int            // the slots whose columns are new
+	rebuilds   bool             // the result is a new batch, with a new column.Extra
 	required   []int            // the slots that must not be null
 	from, keys *column.Column   // the original column.Extra and column.Key; may be nil
 	lacksExtra bool             // a record was rejected because the rows have no column.Extra
@@ -118,8 +133,10 @@ type member struct {
 
 func (c *Converter) newRun(p *plan, b *sinks.Batch) *run {
 	r := &run{plan: p, batch: b, Result: Result{Values: b.Values, Misfits: map[string]int64{}, Rejects: map[int64]string{}}}
-	if r.inputs = r.input; c.open {
-		r.from = b.Values.Column(p.extra)
+	r.inputs = r.input
+	r.omits = c.closed && !c.stored
+	if c.open {
+		r.from = b.Values.Column(c.shape.Index(column.Extra))
 	}
 	if at := c.added(column.Key); at >= 0 {
 		r.keys = b.Values.Column(at)
@@ -133,8 +150,9 @@ func (c *Converter) newRun(p *plan, b *sinks.Batch) *run {
 			r.filled = append(r.filled, i)
 		}
 	}
+	r.rebuilds = len(r.filled)+len(p.omitted) > 0 || r.omits && c.open
 	for i, s := range p.slots {
-		if slices.Contains(r.filled, i) || i == p.extra && len(r.filled) > 0 {
+		if slices.Contains(r.filled, i) || i == p.extra && r.rebuilds {
 			r.columns = append(r.columns, column.New(s.typ))
 		} else {
 			r.columns = append(r.columns, b.Values.Column(s.field))
@@ -144,7 +162,7 @@ func (c *Converter) newRun(p *plan, b *sinks.Batch) *run {
 }
 
 func (r *run) rows() {
-	if len(r.filled)+len(r.required)+len(r.checks) == 0 && r.from == nil {
+	if !r.rebuilds && len(r.required)+len(r.checks) == 0 && r.from == nil {
 		return
 	}
 	original, root := r.batch.Values, column.NewBatch(&column.Shape{})
@@ -156,7 +174,7 @@ func (r *run) rows() {
 			root.EndRows(1)
 		}
 	}
-	if len(r.filled) > 0 {
+	if r.rebuilds {
 		r.Values = root.Extend(r.shape, r.columns...)
 	}
 }
@@ -166,8 +184,8 @@ func (r *run) row(row int, deleted bool) {
 	for _, i := range r.filled {
 		r.fill(i, row, deleted)
 	}
-	r.loose = slices.DeleteFunc(r.loose, func(m member) bool { return m.placed })
-	if len(r.filled) > 0 && r.extra >= 0 {
+	r.loose = slices.DeleteFunc(r.loose, func(m member) bool { return m.placed || r.omits && (m.slot < 0 || !r.isMisfit(m, row)) })
+	if r.rebuilds && r.extra >= 0 {
 		r.writeExtra()
 	}
 	if detail := r.fault(row, deleted); detail != "" {
@@ -254,6 +272,11 @@ func (r *run) fault(row int, deleted bool) string {
 			return fmt.Sprintf("column %s is required, and cannot hold the value", name)
 		default:
 			return fmt.Sprintf("column %s is required, and the record has no value for it", name)
+		}
+	}
+	for _, m := range r.loose {
+		if r.omits && isNested(r.slots[m.slot].typ) {
+			return fmt.Sprintf("column %s cannot hold the value, which may have members that columns: existing keeps out of %s", r.slots[m.slot].column, column.Extra)
 		}
 	}
 	if r.extra < 0 && len(r.loose) > 0 {

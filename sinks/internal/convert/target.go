@@ -16,6 +16,15 @@ type target struct {
 	converts bool     // values must be converted or checked
 	micros   bool     // the Int64 is a time in microseconds
 	children []target // one for each field of typ
+	sources  []int    // for each child, the member of the original struct or -1; nil if the members are the same
+}
+
+// sourceOf returns the member of the original value that fills a child, or -1.
+func (t *target) sourceOf(child int) int {
+	if t.sources == nil {
+		return child
+	}
+	return t.sources[child]
 }
 
 // unchanged returns the target of a field whose values keep their type.
@@ -67,7 +76,7 @@ func (c *Converter) targetFor(field column.Type, col iceberg.NestedField) target
 		t = c.entriesTarget(field, columnsBelow(col))
 	case field.Kind == column.JSON && stored.Kind == column.Text && c.table.Predates(col):
 		t, _ = exactly(col) // only a column that twgd added holds JSON, in which a string has quotes
-	case takes(stored, field), widens(stored, field) && c.table.Widens() && (c.alters || !c.open):
+	case takes(stored, field), widens(stored, field) && c.mayWiden(field):
 	case c.canConvert(field, stored):
 		if to, ok := exactly(col); ok {
 			t = to
@@ -75,6 +84,12 @@ func (c *Converter) targetFor(field column.Type, col iceberg.NestedField) target
 	}
 	t.required = col.Required
 	return t
+}
+
+// mayWiden reports whether a narrower column is widened for a field. A decimal with an origin has the greatest precision
+// only for the sake of a new column.
+func (c *Converter) mayWiden(field column.Type) bool {
+	return c.table.Widens() && (c.alters || !c.open) && !c.closed && (field.Kind != column.Decimal || field.Origin == "")
 }
 
 func (c *Converter) nestedTarget(field column.Type, columns []iceberg.NestedField) target {
@@ -92,7 +107,32 @@ func (c *Converter) nestedTarget(field column.Type, columns []iceberg.NestedFiel
 		t.children[i], t.typ.Fields[i].Type = child, child.typ
 		t.converts = t.converts || child.converts || child.required && !isKey
 	}
+	if c.closed && slices.Contains(at, -1) && len(columns) > 0 {
+		return t.withColumnsOnly(at, columns[0])
+	}
 	return t
+}
+
+// withColumnsOnly returns the target of a struct without the members whose place in at is negative. A file cannot have
+// an empty struct, so one that would lose all members gets nulls for the column spare.
+func (t target) withColumnsOnly(at []int, spare iceberg.NestedField) target {
+	out := target{typ: t.typ, converts: true}
+	out.typ.Fields = nil
+	add := func(f column.Field, child target, source int) {
+		out.typ.Fields = append(out.typ.Fields, f)
+		out.children = append(out.children, child)
+		out.sources = append(out.sources, source)
+	}
+	for i, f := range t.typ.Fields {
+		if at[i] >= 0 {
+			add(f, t.children[i], i)
+		}
+	}
+	if len(out.children) == 0 {
+		child, _ := exactly(spare)
+		add(column.Field{Name: spare.Name, Type: child.typ}, child, -1)
+	}
+	return out
 }
 
 // isEntryList reports whether a type has the form in which files give a map whose keys are not text.

@@ -20,6 +20,7 @@ import (
 // if the target cannot hold the original.
 type appender struct {
 	lost   bool // a part of the current value was not stored
+	omits  bool // fields and members without a column are left out on purpose
 	places int  // that the elements of the current value may still take
 
 	scalars  json.Converter
@@ -72,7 +73,12 @@ func (a *appender) fromColumn(t *target, to, from *column.Column, i int) {
 // children appends value i of each child of from. It returns false if a required one is null.
 func (a *appender) children(t *target, to, from *column.Column, i int) bool {
 	for k := range t.children {
-		if a.fromColumn(&t.children[k], to.Child(k), from.Child(k), i); !satisfied(&t.children[k], to.Child(k)) {
+		if source := t.sourceOf(k); source >= 0 {
+			a.fromColumn(&t.children[k], to.Child(k), from.Child(source), i)
+		} else {
+			to.Child(k).AppendNull()
+		}
+		if !satisfied(&t.children[k], to.Child(k)) {
 			return false
 		}
 	}
@@ -221,7 +227,7 @@ func (a *appender) members(t *target, to *column.Column, object []byte) bool {
 		}
 		if k = slices.IndexFunc(t.typ.Fields, func(f column.Field) bool { return strings.EqualFold(f.Name, string(name)) }); k >= 0 && values[k] == nil {
 			values[k] = value
-		} else {
+		} else if k >= 0 || !a.omits {
 			a.lost = true
 		}
 	}

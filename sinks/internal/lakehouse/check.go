@@ -25,7 +25,8 @@ func (t Topic) Plan(shape *column.Shape) ([]sinks.Place, error) {
 	return places, Failure(t.table, "check", err)
 }
 
-// LeftOut implements sinks.Selective. Every value is stored in a column or in _extra, or else its record is rejected.
+// LeftOut implements sinks.Selective. Every value is stored in a column or in _extra, unless its record is rejected or
+// the configuration leaves it out.
 func (*Front) LeftOut() []string { return nil }
 
 // CheckRows implements sinks.RowChecker.

@@ -293,7 +293,7 @@ func (r *repair) extend(columns *mapping.Table, shapes []*column.Shape) (*mappin
 	encoder := r.shared.Encoder
 	for i, shape := range slices.Concat([]*column.Shape{encoder.EmptyShape()}, shapes) {
 		if i > 0 {
-			shape = convert.New(shape, columns, encoder.Alters).Shape()
+			shape = convert.New(shape, columns, encoder.Alters).ShapeKeeping(r.survey.Columns)
 		}
 		l, err := encoder.Layout(columns, shape)
 		if err != nil {

@@ -1,17 +1,51 @@
 package mapping
 
 import (
+	"slices"
+
 	"github.com/apache/arrow-go/v18/parquet"
 	"github.com/apache/arrow-go/v18/parquet/schema"
 	"github.com/apache/iceberg-go"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/sinks/internal/metacol"
 )
 
 // Rules restrict the columns that are added to a table.
 type Rules struct {
 	Portable  bool // record ids are binary, and nested fields are optional
 	LowerCase bool // names have no capital letters
+	Adds      Adding
+}
+
+// Adding says which fields get a column if the table has none for them.
+type Adding uint8
+
+// The choices.
+const (
+	AddsAll    Adding = iota
+	AddsFilled        // those for which a row has a value
+	AddsFirst         // only those of the first rows, and only in a table without columns for fields
+)
+
+// AddsOnlyFilled reports whether a field gets its column with its first value.
+func (t *Table) AddsOnlyFilled() bool { return t.rules.Adds == AddsFilled }
+
+// Closed reports whether the table's columns for fields stay as they are. Any other field or member of a struct is left out.
+func (t *Table) Closed() bool {
+	return t.rules.Adds == AddsFirst && slices.ContainsFunc(t.fields, func(c iceberg.NestedField) bool { return !metacol.Own(c.Name) })
+}
+
+// Reopens reports whether a Fit would add or change a column for a field, although the table is closed. The rows were
+// then converted for an earlier version of the table, such as one from before a column was dropped.
+func (t *Table) Reopens(fit Fit) bool {
+	if len(fit.Changes) == 0 || !t.Closed() {
+		return false
+	}
+	return slices.ContainsFunc(fit.Table.Fields(), func(c iceberg.NestedField) bool {
+		old, exists := t.schema.FindFieldByID(c.ID)
+		return !metacol.Own(c.Name) && (!exists || !old.Type.Equals(c.Type))
+	})
 }
 
 // With sets the rules of a new Table, and returns it.

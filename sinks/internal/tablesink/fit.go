@@ -89,6 +89,8 @@ func (e *Encoder) Plan(have *mapping.Table, shape *column.Shape, try TryFit) (pl
 		place := sinks.Place{Field: f, Column: f.Name, New: !have.Has(f.Name)}
 		if c, ok := have.ColumnIn(fit.Table, f.Name); ok {
 			place.Column = c.Name + " " + mapping.Describe(c.Type)
+		} else if place.New && have.Closed() && !metacol.Own(f.Name) {
+			place = sinks.Place{Field: f}
 		}
 		if f.Name != column.Extra {
 			places = append(places, place)

@@ -161,6 +161,7 @@ func (v *rowView) describe(l sinks.RowLayout) {
 	if l.Converted, l.UserDefined = true, v.file.Foreign; l.UserDefined {
 		l.Renamed = v.renamed
 	}
+	l.OmitsFields = v.table.Closed()
 	if v.file.Constants != nil { // other engines leave these columns out of their files
 		v.constants, l.Columns = v.file.Constants(), slices.Clip(l.Columns)
 	}
