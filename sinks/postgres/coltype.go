@@ -36,6 +36,7 @@ type valueType struct {
 	receive string // of the base type
 	bits    int    // of a bit string; 0 is unlimited
 	changes bool   // the values come from Debezium's events
+	utc     bool   // a timestamp without a zone stores instants in UTC
 }
 
 type attribute struct {
@@ -105,7 +106,7 @@ func (t *valueType) mayHold(k column.Kind) bool {
 	case formatBool:
 		return isNumber || k == column.Bool
 	case formatLocalTimestamp:
-		return k == column.LocalTimestamp || k == column.Date
+		return k == column.LocalTimestamp || k == column.Date || k == column.Timestamp && t.utc
 	case formatArray:
 		return k == column.List
 	case formatComposite:
@@ -182,6 +183,9 @@ func (s *session) describe(ctx context.Context, t *table, rows [][][]byte) (err 
 		}
 		if f.typ, err = s.valueType(ctx, r[8], r[9], receiver(string(r[10]))); err != nil {
 			return err
+		}
+		if t.likeJDBC() {
+			f.typ.assumeUTC()
 		}
 		t.others[f.name] = f
 	}

@@ -73,7 +73,7 @@ func (c *converter) fromValue(b []byte, t *valueType, v column.Value, d *documen
 		return appendTyped(b, t.format, v, d), exact
 	case (k == column.Float32 || k == column.Float64) && t.exactNumber() && v.Float() == math.Trunc(v.Float()) && math.Abs(v.Float()) < 1<<63:
 		return c.fromUnscaled(b, t, column.Int128From(int64(v.Float())), 0) // the shortest form would round the last digits
-	case k >= column.Date && k <= column.LocalTimestamp && t.format == homes[k].takes[0]:
+	case k >= column.Date && k <= column.LocalTimestamp && t.format == homes[k].takes[0], k == column.Timestamp && t.utc:
 		if v.Int()%t.grain != 0 {
 			return b, wouldRound
 		}

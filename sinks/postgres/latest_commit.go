@@ -263,6 +263,9 @@ func (u *upserter) statements() mergeSQL {
 	if u.load.rewrite != nil {
 		m.after = ">="
 	}
+	if len(u.group.kept) > 0 {
+		m.fed = slices.DeleteFunc(slices.Clone(u.fed), func(c found) bool { return slices.Contains(u.group.kept, c.name) })
+	}
 	if u.group.deletes {
 		m.from, m.columns = stagingDeletes, nil
 		m.onlyIf = u.notBeforeExportSQL()

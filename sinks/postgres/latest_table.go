@@ -213,7 +213,7 @@ func (t *table) columnNames(fields []string) (out []string) {
 	for _, field := range fields {
 		if c, ok := t.find(field); ok {
 			out = append(out, c.name)
-		} else if t.source.column(field) != nil {
+		} else if t.source.column(field) != nil || t.source.jdbc == jdbcQuoted {
 			out = append(out, field)
 		} else {
 			out = append(out, strings.ToLower(field))
@@ -271,7 +271,7 @@ func (s *Sink) addKey(ctx context.Context, t *table, fields []column.Field) erro
 	var key []target
 	for _, f := range fields {
 		c := target{t.columnNames([]string{f.Name})[0], t.columnFor(f).sqlType}
-		if c.sqlType == "jsonb" || len(c.name) > maxName || slices.ContainsFunc(key, func(o target) bool { return o.name == c.name }) {
+		if c.sqlType == "jsonb" || f.Type.Kind >= column.JSON || len(c.name) > maxName || slices.ContainsFunc(key, func(o target) bool { return o.name == c.name }) {
 			return s.blocks("table %s: field %q cannot be a key column; set key to other fields, or to [%s] for the bytes of the key", t.name, f.Name, recordKey.name)
 		}
 		key = append(key, c)

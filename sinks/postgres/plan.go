@@ -80,6 +80,10 @@ type plan struct {
 	mapped  []bool         // for each column: a field of some shape has it
 	extra   *found         // the column column.Extra; nil if the table has none
 	shapes  []places       // for each shape of the load's values
+
+	// keepsDefaults means that a column with a default is not written if a record leaves it unchanged. An existing
+	// row then keeps its value, and a new one gets the default.
+	keepsDefaults bool
 }
 
 // spills reports whether a value that does not fit c goes to column.Extra. Otherwise its row is rejected.
@@ -127,10 +131,11 @@ type planner struct {
 // planFor makes the plan for values of these shapes. If adds is set, columns may be added.
 func (t *table) planFor(shapes []*column.Shape, adds bool) *planner {
 	p := &planner{table: t, adds: adds, fullNames: map[string]string{}, plan: plan{index: map[string]int{}}}
+	p.plan.keepsDefaults = t.latest != nil && t.likeJDBC()
 	changes := slices.ContainsFunc(shapes, func(s *column.Shape) bool { return keyed.EnvelopeField(s, column.Operation) != noField })
 	for _, name := range slices.Sorted(maps.Keys(t.others)) {
 		c := t.others[name]
-		c.typ.changes = changes
+		c.typ.changes = changes || t.likeJDBC()
 		p.column(c)
 	}
 	p.plan.mapped = make([]bool, len(p.plan.columns))
@@ -235,6 +240,9 @@ func (p *planner) byAlias(at *places, i int) bool {
 // homeless handles a field without a column.
 func (p *planner) homeless(f column.Field) {
 	added := p.table.columnFor(f)
+	if p.table.likeJDBC() {
+		added.sqlType += jdbcDefault(f.Type)
+	}
 	switch c, known := p.table.find(f.Name); {
 	case !known && !strings.Contains(f.Name, "\x00") && p.add(added):
 		if added.name != strings.ToLower(f.Name) && added.name != f.Name {
@@ -260,11 +268,11 @@ func (p *planner) connect(at *places, k int) {
 	t := at.shape.Fields[from.field].Type
 	p.plan.mapped[k] = true
 	from.direct, from.document = c.native(t.Kind) && !c.typ.limited(), newDocument(t, c.typ.format)
-	if !from.direct || c.required() {
+	if !from.direct || c.required() || p.plan.keepsDefaults && c.hasDefault() {
 		at.checked = append(at.checked, k)
 	}
 	// A table that was taken over has readers, for whom a column must not silently become null.
-	if strict := p.table.latest != nil; !c.typ.mayHold(t.Kind) && (strict || !p.plan.spills(c, wrongKind)) {
+	if strict := p.table.latest != nil || p.table.likeJDBC(); !c.typ.mayHold(t.Kind) && (strict || !p.plan.spills(c, wrongKind)) {
 		list := &p.faults
 		if at.loose != noField && !strict {
 			list = &p.doubts
@@ -298,6 +306,7 @@ func (s *Sink) Plan(shape *column.Shape) ([]sinks.Place, error) { return s.planI
 func (s *Sink) newTable() *table {
 	extra := found{name: column.Extra, sqlType: "jsonb", typ: valueType{format: formatJSONB}, insert: true}
 	t := &table{name: s.name, owned: true, layout: s.expectedLayout(), latest: s.opts.Latest, indexed: s.opts.Indexed, others: map[string]found{column.Extra: extra}}
+	t.source.jdbc = s.opts.source.jdbc
 	if t.indexed {
 		t.others[column.RowIndex] = found{name: column.RowIndex, sqlType: "integer", typ: valueType{format: formatInt4}, insert: true}
 	}

@@ -256,7 +256,7 @@ type Config struct {
 	RenameTopic      *topicname.Rules `yaml:"rename_topic" example:"#" doc:"Rules that change what {topic} stands for, applied in order."`
 	Create           bool             `yaml:"create" default:"true" doc:"Create the table on first start if it is missing. With typed rows, also add columns for new fields, which requires ownership of the table."`
 	Rows             string           `yaml:"rows" default:"bytes" enum:"bytes|typed" doc:"Row format: bytes stores the value in __kafka_value; typed stores each field in its own column and requires decode.value. With from, the default is typed."`
-	Columns          string           `yaml:"columns" default:"decoded" enum:"decoded|source" doc:"Names and types of the columns that the sink adds. decoded: lower-case names and wide types, with arrays as jsonb. source: those of the table in a Postgres source; it requires keep: latest."`
+	Columns          string           `yaml:"columns" default:"decoded" enum:"decoded|source|jdbc|jdbc_quoted" doc:"Names and types of the columns that the sink adds. decoded: lower-case names and wide types, with arrays as jsonb. source: those of the table in a Postgres source; it requires keep: latest. jdbc: lower-case names and the types of Kafka Connect's JDBC sinks, whose timestamp columns store instants in UTC. jdbc_quoted: the same, but names keep their capital letters."`
 	Metadata         string           `yaml:"metadata" default:"all" enum:"all|key|offset|source" doc:"Metadata columns of typed rows. source: those that identify a row, and the key, headers, timestamp and tombstone flag if the source has them; an existing destination keeps its columns. key: only _twg_record_id, __kafka_topic, __kafka_partition, __kafka_offset and __kafka_tombstone. offset: as key, without _twg_record_id, and with __kafka_tombstone only if a row can be a delete. The default in version 2 is source."`
 	MetadataPosition string           `yaml:"metadata_position" default:"first" enum:"first|last" doc:"Whether the metadata columns of typed rows come before or after the fields, in a new destination. The default in version 2 is last."`
 	ValueAs          string           `yaml:"value_as" default:"bytea" enum:"bytea|text|jsonb" doc:"The type of __kafka_value. With text and jsonb a value that the type cannot hold is quarantined."`
@@ -368,7 +368,8 @@ func (c *Config) New(_ context.Context, d sinks.Deps) (sinks.Sink, error) {
 	}
 	s, err := New(Options{DSN: string(c.DSN), PasswordFile: c.PasswordFile, Table: c.pattern(), rename: c.RenameTopic, Create: c.Create, ReadOnly: d.ReadOnly, ValueAs: as, metadata: c.metadata(), Derived: c.derived, Indexed: d.Indexed,
 		Stream: d.Stream, Sink: d.Name, Client: d.Client, StreamID: d.StreamID, Log: d.Log, Latest: keep, NotDurable: d.NotDurable, ReplaceNUL: c.NUL == "replace",
-		exactCreates: d.ExactCreates, maxConnections: c.MaxConnections, bySchema: c.Table == schemaAndTable, sourceTypes: c.NeedsDefinitions()})
+		exactCreates: d.ExactCreates, maxConnections: c.MaxConnections, bySchema: c.Table == schemaAndTable, sourceTypes: c.NeedsDefinitions(),
+		source: sourceColumns{jdbc: jdbcStyles[c.Columns]}})
 	if err != nil {
 		return nil, err
 	}

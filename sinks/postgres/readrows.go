@@ -204,6 +204,9 @@ func (r *rowScan) parse(row *sinks.StoredRow, cells [][]byte) (err error) {
 
 // normalize has the server parse and print v, on a second connection.
 func (r *rowScan) normalize(ctx context.Context, t storedType, v datum.Value) (out datum.Value, err error) {
+	if r.table.likeJDBC() && t.receive == "timestamp_recv" {
+		return inUTC(v), nil
+	}
 	if !t.parsedByServer(v) {
 		return out, nil
 	}

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/stream-arrow/twgd/internal/shortname"
 	"github.com/stream-arrow/twgd/internal/tabledef"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
@@ -31,6 +30,9 @@ func (c *Config) NeedsDefinitions() bool { return c.Columns == "source" }
 func (c *Config) checkSource(report func(key, found, problem string)) {
 	if c.Table == schemaAndTable && !c.KeepsLatest() {
 		report("table", "", schemaAndTable+" needs keep: latest; for a history, use {topic}")
+	}
+	if jdbcStyles[c.Columns] != notJDBC && !c.Typed() {
+		report("columns", "", c.Columns+" needs rows: typed")
 	}
 	if c.NeedsDefinitions() && (!c.KeepsLatest() || !c.Typed() || !c.Create || c.derived) {
 		report("columns", "", "source needs rows: typed, keep: latest and create: true, and no from")
@@ -62,10 +64,11 @@ func (s *Sink) ensureSchema(ctx context.Context, ss *session, t *table) error {
 	return ss.exec(ctx, "CREATE SCHEMA "+quote(t.name.schema))
 }
 
-// sourceColumns finds the columns of a table's source. The zero value finds none.
+// sourceColumns says whose names and types a table's new columns get. With the zero value, they get twgd's own.
 type sourceColumns struct {
-	of    func(topic, field string) *tabledef.Column
+	of    func(topic, field string) *tabledef.Column // finds a column of a Postgres source; may be nil
 	topic string
+	jdbc  jdbcStyle
 }
 
 // UseSourceTypes implements ability.SourceTyper.
@@ -100,7 +103,10 @@ func (t *table) sourceType(field string) string {
 
 // columnFor returns the column that twgd adds for a field.
 func (t *table) columnFor(f column.Field) target {
-	c := target{shortname.Of(f.Name), sqlTypeFor(f.Type)}
+	c := target{t.source.jdbc.nameFor(f.Name), sqlTypeFor(f.Type)}
+	if t.likeJDBC() && !slices.Contains([]string{column.Key, column.Unchanged}, f.Name) {
+		c.sqlType = jdbcTypeFor(f.Type)
+	}
 	if t.source.column(f.Name) != nil {
 		c.name = f.Name
 	}

@@ -6,9 +6,10 @@ import "slices"
 // because a column gets its default only if the statement omits it.
 type rowGroup struct {
 	rows    []int
-	columns []int // of the plan
-	deletes bool  // the rows delete their keys from a table of latest rows
-	vacates bool  // with deletes: the rows are updates, which delete the keys that they had before
+	columns []int    // of the plan
+	kept    []string // the omitted columns that keep their values; see plan.keepsDefaults
+	deletes bool     // the rows delete their keys from a table of latest rows
+	vacates bool     // with deletes: the rows are updates, which delete the keys that they had before
 }
 
 // survey checks the typed rows of a load before they are sent. It skips values that always fit.
@@ -20,9 +21,15 @@ type survey struct {
 	// homeless is true if some field has no column, so that a column added to the table would matter.
 	homeless bool
 
-	defaults []byte // for each column of the plan: 1 if the current row gets its default
+	defaults []byte // for each column of the plan: 0 if the current row is sent with it, and otherwise why not
 	buffer   []byte
 }
+
+// The reasons for which a row omits a column.
+const (
+	getsDefault = 1
+	keepsValue  = 2
+)
 
 // surveyRows rejects the rows that do not fit the table, and groups the others.
 func (l *load) surveyRows(rows []int, p *plan) *survey {
@@ -58,6 +65,9 @@ func (l *load) surveyRows(rows []int, p *plan) *survey {
 			if used && defaults[k] == 0 {
 				s.groups[g].columns = append(s.groups[g].columns, k)
 			}
+			if defaults[k] == keepsValue {
+				s.groups[g].kept = append(s.groups[g].kept, p.columns[k].name)
+			}
 		}
 	}
 	return s
@@ -87,10 +97,14 @@ func (s *survey) check(i int) (column int, m mismatch) {
 
 func (s *survey) checkColumn(k int) (m mismatch) {
 	c := &s.plan.columns[k]
+	if s.plan.keepsDefaults && c.hasDefault() && !c.inKey && slices.Contains(s.load.changes[s.row].Unchanged, c.name) {
+		s.defaults[k] = keepsValue
+		return exact
+	}
 	switch s.buffer, m = s.cell(s.buffer[:0], k); {
 	case m == exact:
 	case m == noValue && c.hasDefault() && (c.required() || s.at.sources[k].field == noField):
-		s.defaults[k] = 1
+		s.defaults[k] = getsDefault
 	case m == noValue && !c.required():
 	case !s.plan.spills(c, m):
 		return m

@@ -379,6 +379,9 @@ func (s *Sink) fit(t *table, rows [][][]byte) error {
 	} else if _, ok := columns[versionColumn]; ok {
 		return s.blocks("table %s has one row per key, which needs keep: latest; %w", t.name, errConvertible)
 	}
+	if err := s.checkAdopted(t, columns); err != nil {
+		return err
+	}
 	for _, c := range s.opts.columns(t.metadata) {
 		t.columns = append(t.columns, target{c.name, columns[c.name].sqlType})
 	}
@@ -394,6 +397,27 @@ func (s *Sink) fit(t *table, rows [][][]byte) error {
 	}
 	t.layout, t.others = l, columns
 	return nil
+}
+
+// checkAdopted returns an error if a table has none of the metadata columns. It has one statement that adds all
+// that the sink needs, since the table may have another program's rows.
+func (s *Sink) checkAdopted(t *table, columns map[string]found) error {
+	var missing []target
+	for _, c := range s.opts.columns(t.metadata) {
+		if _, ok := columns[c.name]; ok {
+			return nil
+		}
+		missing = append(missing, target{c.name, c.sqlType})
+	}
+	if t.indexed {
+		missing = append(missing, target{column.RowIndex, "integer"})
+	}
+	if s.opts.ValueAs == Typed && s.opts.Create {
+		missing = append(missing, target{column.Extra, "jsonb"})
+	}
+	return s.blocks("table %s: all metadata columns, such as %s, are missing; choose a new table name for twgd to create, "+
+		"set keep: latest to take over a table with a primary key, or have the owner run: %s, ADD UNIQUE %s;",
+		t.name, missing[0].name, addColumnsSQL(t, missing), keyText(t.rowColumns()))
 }
 
 // receiver returns a function's name without its schema, because an extension's type may be in any
@@ -550,15 +574,7 @@ func (o Options) fit(m metacol.Layout, columns map[string]found) (l layout, prob
 			}
 		}
 	}
-	switch {
-	case own == 0:
-		var definitions []string
-		for _, want := range o.columns(m) {
-			definitions = append(definitions, want.name+" "+want.sqlType)
-		}
-		return l, []string{"all metadata columns, such as " + recordColumns(m.NoID)[0] + ", are missing; add them (" + strings.Join(definitions, ", ") + "), " +
-			"choose a new table name for twgd to create, or set keep: latest to take over a table with a primary key"}
-	case may == 0:
+	if own > 0 && may == 0 {
 		return l, []string{"permission denied: the user lacks the INSERT privilege"}
 	}
 	for i, want := range o.columns(m) {

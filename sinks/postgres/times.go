@@ -49,7 +49,7 @@ func timeFromString(b []byte, t *valueType, s []byte) ([]byte, mismatch) {
 		return b, badSyntax
 	case needsZone && !zoned:
 		return b, noZone
-	case zoned && !needsZone:
+	case zoned && !needsZone && !t.utc:
 		return b, hasZone
 	case p.tooFine || micros%t.grain != 0:
 		return b, wouldRound
