@@ -54,7 +54,7 @@ var statusTexts = map[string]string{
 	"extra":       "only in _extra",
 	"dropped":     "stored nowhere: the table has no such column and no _extra",
 	"null":        "read as null by a query, because it does not fit its column",
-	"ignored":     "stored nowhere: others is ignore",
+	"ignored":     "stored nowhere, because of others: ignore or columns: existing",
 	"default":     "not compared: the record has no value and the column has a default",
 	"foreign":     "not compared: no compared record has such a field",
 	"no_metadata": "not compared: null, as in rows written with metadata: key",

@@ -18,11 +18,14 @@ type Connect struct {
 	field        string    // its name in a struct
 	fields       []Connect // of a struct
 	keys, values *Connect  // of a map; an array has only values
+
+	forNull     datum.Value // the default
+	replaceNull bool
 }
 
 // ParseConnect reads a schema.
 func ParseConnect(schema datum.Value) *Connect {
-	c := &Connect{kind: schema.Member("type").Text, field: schema.Member("field").Text,
+	c := &Connect{kind: schema.Member("type").Text, field: schema.Member("field").Text, forNull: schema.Member("default").Named(""),
 		node: node{logical: schema.Member("name").Text, scale: whole(schema.Member("parameters").Member("scale"))}}
 	switch c.kind {
 	case "struct":
@@ -35,6 +38,19 @@ func ParseConnect(schema datum.Value) *Connect {
 		c.keys, c.values = ParseConnect(schema.Member("keys")), ParseConnect(schema.Member("values"))
 	}
 	return c
+}
+
+// UseDefaults makes Apply replace each null with the default of its type.
+func (c *Connect) UseDefaults() {
+	if c == nil || c.replaceNull {
+		return
+	}
+	c.replaceNull = true
+	for i := range c.fields {
+		c.fields[i].UseDefaults()
+	}
+	c.keys.UseDefaults()
+	c.values.UseDefaults()
 }
 
 // Apply applies the schema to a payload. The result is what Decode returns for the same value in Avro. arena may be nil.
@@ -52,6 +68,9 @@ func (c *Connect) Apply(payload datum.Value, arena *datum.Arena) (datum.Value, e
 
 // apply replaces v by its typed form, without a name.
 func (c *Connect) apply(v *datum.Value, arena *datum.Arena) (err error) {
+	if c.replaceNull && v.Kind == datum.Null {
+		*v = c.forNull
+	}
 	if v.Name = ""; v.Kind == datum.Null {
 		return nil
 	}

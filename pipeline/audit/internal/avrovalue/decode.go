@@ -16,7 +16,7 @@ func (s *Schema) Decode(payload []byte) (datum.Value, error) { return s.DecodeIn
 
 // DecodeIn is Decode with the memory of an arena, which may be nil.
 func (s *Schema) DecodeIn(arena *datum.Arena, payload []byte) (datum.Value, error) {
-	d := decoder{rest: payload, arena: arena}
+	d := decoder{rest: payload, arena: arena, nullDefaults: s.NullDefaults}
 	v := d.value(s.root, 0)
 	switch {
 	case d.err != nil:
@@ -37,6 +37,8 @@ type decoder struct {
 	arena  *datum.Arena
 	values int
 	err    error
+
+	nullDefaults bool
 }
 
 func (d *decoder) fail(err error) {
@@ -89,7 +91,11 @@ func (d *decoder) value(n *node, depth int) (v datum.Value) {
 	case "record":
 		v.Kind, v.Items = datum.Object, d.arena.Values(len(n.children))
 		for i := 0; i < len(n.children) && d.err == nil; i++ {
-			v.Items = append(v.Items, d.value(n.children[i], depth+1).Named(n.names[i]))
+			item := d.value(n.children[i], depth+1)
+			if d.nullDefaults && item.Kind == datum.Null {
+				item = n.children[i].fromDefault(n.defaults[i])
+			}
+			v.Items = append(v.Items, item.Named(n.names[i]))
 		}
 	case "array":
 		v = datum.Value{Kind: datum.List, Items: d.blocks(n, depth)}

@@ -16,16 +16,20 @@ type Schema struct {
 	Name    string      // the full name of the top-level type; empty if it has none
 	Aliases [][2]string // the name and an alias of fields and types, at any level
 
+	// NullDefaults makes Decode replace a null with the default of its field, if that is a scalar other than a fixed.
+	NullDefaults bool
+
 	root  *node
 	named map[string]*node
 }
 
 type node struct {
 	kind     string
-	name     string   // the full name of a record, enum or fixed
-	labels   []string // see datum.Value.Type
-	names    []string // of fields or symbols
-	children []*node  // fields, branches, or the type of the elements
+	name     string        // the full name of a record, enum or fixed
+	labels   []string      // see datum.Value.Type
+	names    []string      // of fields or symbols
+	children []*node       // fields, branches, or the type of the elements
+	defaults []datum.Value // of fields, as JSON
 	size     int
 	logical  string // logicalType, or else connect.name
 	scale    int
@@ -101,6 +105,7 @@ func (s *Schema) define(n *node, v datum.Value, namespace string) (*node, error)
 	for _, f := range v.Member("fields").Items {
 		name := f.Member("name").Text
 		n.names, types = append(n.names, name), append(types, f.Member("type"))
+		n.defaults = append(n.defaults, f.Member("default"))
 		for _, a := range f.Member("aliases").Items {
 			s.Aliases = append(s.Aliases, [2]string{name, a.Text})
 		}

@@ -22,7 +22,8 @@ type Change struct {
 	Op        string      // of a change event
 	Unchanged []string    // the fields that keep their values
 
-	before []field // of the row that an event deletes or updates; only for a replica
+	before []field  // of the row that an event deletes or updates; only for a replica
+	absent []string // those of Unchanged that the record's schema lacks, which no earlier record needs to have
 }
 
 // IsUndecodable reports whether an error of Identify is about the record, and not about a registry or raw.
@@ -114,6 +115,9 @@ func (d *decoder) unwrapped(ctx context.Context, topic string, r *record.Record)
 		if u.FindsUnchanged() {
 			fields = c.omitUnchanged(fields, u.Placeholder, false)
 		}
+		if len(d.kept) > 0 && hasAvroSchema(fields) {
+			d.keepAbsent(&c, fields)
+		}
 		return fields, c, err
 	}
 	v, err := d.payload(ctx, topic, r)
@@ -151,6 +155,9 @@ func (d *decoder) unwrapped(ctx context.Context, topic string, r *record.Record)
 		fields = slices.DeleteFunc(fields, func(f field) bool { return slices.Contains(c.Unchanged, f.Name) })
 	} else if u.FindsUnchanged() && c.Op != "r" {
 		fields = c.omitUnchanged(fields, u.Placeholder, v.connect)
+	}
+	if err == nil && !v.schemaless {
+		d.keepAbsent(&c, fields)
 	}
 	return fields, c, err
 }
@@ -215,6 +222,9 @@ func (d *decoder) payload(ctx context.Context, topic string, r *record.Record) (
 		p.Value, err = d.memory.arena().ParseJSON(string(encoded))
 	}
 	if p.connect = definition != nil && p.Kind != datum.Null; p.connect {
+		if u.NullDefaults {
+			definition.UseDefaults()
+		}
 		p.Value, err = definition.Apply(p.Value, d.memory.arena())
 	}
 	if err != nil {

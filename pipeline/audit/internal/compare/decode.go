@@ -11,6 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/datum"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/avrovalue"
+	"github.com/stream-arrow/twgd/pipeline/codec/avro"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/codec/json"
 	"github.com/stream-arrow/twgd/pipeline/schema"
@@ -86,10 +87,11 @@ type rules struct {
 	config   *schema.Values
 	unframer *schema.Unframer
 	declared map[string]*declaration
+	kept     []string // see schema.Values.KeptIfAbsent
 }
 
 func rulesOf(v *schema.Values) rules {
-	r := rules{v, v.Unframer(), map[string]*declaration{}}
+	r := rules{config: v, unframer: v.Unframer(), declared: map[string]*declaration{}}
 	for _, c := range v.Columns {
 		r.declared[c.Name] = &declaration{c.Type, v.Conversions[c.Name], v.Lenient}
 	}
@@ -107,6 +109,10 @@ func (d *decoder) useTopic(ctx context.Context, topic string) error {
 		r = d.stream
 		if v != r.config {
 			r = rulesOf(v)
+		}
+		r.kept, err = v.KeptIfAbsent(ctx, topic)
+		if err != nil {
+			return err
 		}
 		d.topics[topic] = r
 	}
@@ -146,6 +152,7 @@ func (d *decoder) parse(s schema.Schema) (*avrovalue.Schema, error) {
 	if err != nil {
 		return nil, err
 	}
+	p.NullDefaults = d.config.Unwrap.NullDefaults
 	if len(d.schemas) >= maxSchemas {
 		clear(d.schemas)
 	}
@@ -274,7 +281,9 @@ func (d *decoder) fieldsFor(members []datum.Value) []field {
 // setField gives an empty field its value, and reports whether a column is declared with exactly its name.
 func (d *decoder) setField(f *field, v *datum.Value) (declared bool) {
 	f.Value, f.optional = *v, v.Kind == datum.Null
-	if d.config.TruncateNanos {
+	if d.config.Connector == avro.DebeziumJDBCSink {
+		allowRounded(&f.Value)
+	} else if d.config.TruncateNanos {
 		allowMicros(&f.Value)
 	}
 	own := d.declared[v.Name]

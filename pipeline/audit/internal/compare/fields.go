@@ -7,6 +7,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/datum"
 	"github.com/stream-arrow/twgd/internal/shortname"
+	"github.com/stream-arrow/twgd/pipeline/codec/avro"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 )
 
@@ -33,7 +34,7 @@ func (p *pair) fields(ctx context.Context) (err error) {
 }
 
 func (p *pair) matcher() matcher {
-	return matcher{aliases: p.aliases(), nul: p.layout.ReplacesNUL, converted: p.layout.Converted}
+	return matcher{aliases: p.aliases(), nul: p.layout.ReplacesNUL, converted: p.layout.Converted, omits: p.layout.OmitsFields}
 }
 
 // placeAll compares the columns and _extra with the fields.
@@ -169,7 +170,7 @@ func (p *pair) place(ctx context.Context, f *field, exact bool) error {
 			}
 			f.placed = normal.Kind != datum.Null && m.diff(normal, got) == nil
 		}
-		if !f.placed && p.config != nil && p.config.Unwrap.Debezium {
+		if !f.placed && p.config != nil && (p.config.Unwrap.Debezium || p.config.Connector == avro.DebeziumJDBCSink) {
 			var err error
 			if f.placed, err = p.sameEncoded(ctx, c, f.Value, got); err != nil {
 				return err
@@ -204,6 +205,8 @@ func (p *pair) account(f *field) {
 		p.blame(f, columns, inExtra)
 	case inExtra:
 		p.result.Add(Extra, f.Name, p.record.Offset)
+	case p.layout.OmitsFields:
+		p.result.Add(Ignored, f.Name, p.record.Offset)
 	case p.layout.UserDefined && !hasExtra:
 		p.result.Add(Dropped, f.Name, p.record.Offset)
 	default:

@@ -286,7 +286,8 @@ func (p *pair) latestFields(ctx context.Context, fields []field, change Change) 
 		}
 	}
 	for _, name := range change.Unchanged {
-		f, err := p.unchanged(ctx, name)
+		absent := slices.Contains(change.absent, name) || p.Derive != nil && len(change.absent) > 0 // a query may rename it
+		f, err := p.unchanged(ctx, name, absent)
 		if err != nil {
 			return nil, err
 		}
@@ -298,8 +299,8 @@ func (p *pair) latestFields(ctx context.Context, fields []field, change Change) 
 	return fields, nil
 }
 
-// unchanged returns the field as an earlier record has it.
-func (p *pair) unchanged(ctx context.Context, name string) (out []field, err error) {
+// unchanged returns the field as an earlier record has it. absent means that the schema of the row's record lacks it.
+func (p *pair) unchanged(ctx context.Context, name string, absent bool) (out []field, err error) {
 	by := p.latest.Earlier(name)
 	var change Change
 	if by.Record != nil {
@@ -314,6 +315,7 @@ func (p *pair) unchanged(ctx context.Context, name string) (out []field, err err
 		})
 	case by.Record != nil && (!change.Deleted || change.Filtered && !p.isMissing(name)) || err != nil:
 		return slices.DeleteFunc(out, func(f field) bool { return f.Name != name }), err
+	case absent && empty:
 	case empty && p.shouldStore(name) && (change.Deleted || p.isMissing(name)), isPlaceholder(parsed(stored), p.config.Unwrap.Placeholder):
 		p.note(Unsupplied, name, func() string { return "no earlier record of its key has it" })
 	default: // the value is from before raw begins, or its record was erased

@@ -49,7 +49,7 @@ func (p *pair) accountRest(f *field) {
 	switch {
 	case f.extra != nil:
 		p.result.Add(Extra, f.Name, p.record.Offset)
-	case p.config != nil && p.config.Others == json.Ignore:
+	case p.config != nil && p.config.Others == json.Ignore, p.layout.OmitsFields:
 		p.result.Add(Ignored, f.Name, p.record.Offset)
 	case p.layout.UserDefined && !p.has(extraColumn):
 		p.result.Add(Dropped, f.Name, p.record.Offset)

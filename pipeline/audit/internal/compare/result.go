@@ -21,7 +21,7 @@ const (
 	Misfit                         // a field is only in _extra, although it has a column
 	Extra                          // a field has no column and is in _extra
 	Dropped                        // a user-defined table has no column for a field, and no _extra
-	Ignored                        // a field is not stored because of others: ignore
+	Ignored                        // a field is not stored because of others: ignore or columns: existing
 	Defaulted                      // a column with a default has a value, and the record has none
 	NoMetadata                     // the optional metadata columns are all null
 	Superseded                     // a table with one row per key has the row of a record that is not its key's latest

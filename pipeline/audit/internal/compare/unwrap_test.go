@@ -20,12 +20,19 @@ type forgery struct{ key, value, old, new, columns string }
 
 func auditChanges(t *testing.T, s schema.Schema, forgeries []forgery) {
 	t.Helper()
+	auditChangesWith(t, s, func(*schema.Values) {}, forgeries)
+}
+
+// auditChangesWith lets configure change how the values are decoded.
+func auditChangesWith(t *testing.T, s schema.Schema, configure func(*schema.Values), forgeries []forgery) {
+	t.Helper()
 	raw, p := memory(t), record.Partition{Topic: "orders"}
 	defer raw.Close()
 	config := &schema.Values{Bucket: raw, Stream: "s", Source: registry{s}, Others: json.Infer,
 		Unwrap: schema.Unwrapping{Connect: s.Encoding == schema.JSON, Debezium: true, Placeholder: schema.DefaultPlaceholder},
 		Key: &schema.Values{Bucket: raw, Stream: "s/_keys", Source: registry{{Encoding: schema.JSON}}, Others: json.Infer,
 			Unwrap: schema.Unwrapping{Connect: true, Scalars: true}}}
+	configure(config)
 	sink, err := parquet.New(parquet.Options{Bucket: memory(t), Stream: "s", Typed: true, Compression: "none"})
 	check(t, err)
 	defer sink.Close()

@@ -41,6 +41,7 @@ type matcher struct {
 	literal   bool // both are parts of JSON documents, so types and null members must match too
 	nul       bool // U+0000 may be stored as U+FFFD
 	converted bool // as in sinks.RowLayout
+	omits     bool // a struct may lack members; see sinks.RowLayout.OmitsFields
 }
 
 // parsed returns the content of a JSON value, and any other value unchanged.
@@ -157,6 +158,9 @@ func (m matcher) diffObjects(want, got datum.Value) *mismatch {
 		}
 	}
 	for _, w := range renamed {
+		if m.omits && got.Text == "" && named(got.Items, w.Name) < 0 && len(m.aliases[w.Name]) == 0 {
+			continue
+		}
 		g := left.take(m.aliases[w.Name]...)
 		if g.Kind == datum.Null && got.Text == "" && m.foldsCase {
 			g = left.take(strings.ToLower(w.Name))
