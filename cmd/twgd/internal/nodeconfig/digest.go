@@ -32,6 +32,11 @@ var perNode = regexp.MustCompile(`^(` + strings.Join([]string{
 // option is left out while it has that value, so that the digests of earlier releases stay valid.
 var laterDefaults = map[string]string{
 	"audit.time_share":            "0",
+	"decode.key.connector":        "",
+	"decode.key.nulls":            "keep",
+	"decode.value.connector":      "",
+	"decode.value.nulls":          "keep",
+	"sinks.iceberg.columns":       "all",
 	"decode.key.debezium_types":   "logical",
 	"decode.value.debezium_types": "logical",
 	"sinks.iceberg.overrides":     "[]",
