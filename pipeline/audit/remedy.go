@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/remedy"
 	"github.com/stream-arrow/twgd/internal/termtext"
 )
 
@@ -125,6 +126,9 @@ func (j *judge) typeRemedy(status, harm string) {
 		edit := "declare a type that fits " + termtext.Quote(f.Field) + " in decode.value.columns"
 		if status == "misfit" && j.sinkNamed(f.Sink).Derived {
 			edit = "unless an edited query has changed the type, " + edit
+		}
+		if examined := j.sinkNamed(f.Sink).examination; examined != nil && examined.ForeignRows > 0 {
+			edit += "; in an Iceberg or Delta table with another program's rows, also " + termtext.Line(remedy.NewColumn(f.Field))
 		}
 		j.note("%s; %s; then run:\n  %s", harm, edit, j.command("apply"))
 		return

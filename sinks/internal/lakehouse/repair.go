@@ -14,6 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/remedy"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
@@ -192,7 +193,11 @@ func (r *repair) losses(ctx context.Context, replace bool) ([]string, error) {
 		return nil, err
 	}
 	copied, err := r.copiedLosses(ctx, in)
-	return slices.Concat(readable.texts(), r.unreadableLosses(in), copied), err
+	losses := readable.texts()
+	if readable.rows > 0 && r.layout.carries && len(r.layout.converted) > 0 {
+		losses[0] += "; to avoid that, " + remedy.NewColumn(r.layout.converted[0].Name)
+	}
+	return slices.Concat(losses, r.unreadableLosses(in), copied), err
 }
 
 // checkLosses fails if there are losses that the goal does not allow.
