@@ -212,6 +212,9 @@ func (s *Config) CheckTables(ctx context.Context, online bool) (out []TableCheck
 		for _, p := range topics {
 			out = append(out, t.check(ctx, p, online)...)
 		}
+		if online {
+			t.recheck(ctx, topics, out)
+		}
 		return err
 	})
 	if err != nil {
@@ -283,6 +286,47 @@ func (t *Trial) check(ctx context.Context, topic record.Partition, online bool) 
 	}
 	return out
 }
+
+// recheck repeats the checks that have lacked a column, with the columns of the source's last records. Other records may
+// have other columns, so a query that does not fit these stays unchecked.
+func (t *Trial) recheck(ctx context.Context, topics []record.Partition, checks []TableCheck) {
+	lacksColumn := func(c TableCheck) bool { return c.Undeclared && c.Unchecked != nil && c.Unchecked != errAbsent }
+	if !slices.ContainsFunc(checks, lacksColumn) {
+		return
+	}
+	sampled := t.decodeLast(ctx)
+	for _, p := range topics {
+		if !slices.Contains(sampled, p.Topic) {
+			continue
+		}
+		for _, again := range t.check(ctx, p, true) {
+			i := slices.IndexFunc(checks, func(c TableCheck) bool { return c.Table == again.Table && c.Topic == again.Topic })
+			if !lacksColumn(checks[i]) {
+				continue
+			}
+			if again.Mistake != nil && again.Unchecked == nil {
+				again.Unchecked = errUnlikeSample
+			}
+			checks[i] = again
+		}
+	}
+}
+
+// decodeLast gives the trial the columns of each topic's last records, and returns the topics that had some. It skips
+// records that it cannot read or decode in time, because the source and the registry have their own probes.
+func (t *Trial) decodeLast(ctx context.Context) (topics []string) {
+	ctx, cancel := context.WithTimeout(ctx, probeRecordsTime)
+	defer cancel()
+	values := t.cfg.Decode.Values(t.bucket, t.cfg.Name)
+	for b := range sample.Last(ctx, t.sampling(0, slog.New(slog.DiscardHandler)), t.raw) {
+		if deriveSample(ctx, values, nil, b, func(*sinks.Batch) {}) == nil {
+			topics = append(topics, b.Partition.Topic)
+		}
+	}
+	return topics
+}
+
+var errUnlikeSample = errors.New("it does not fit the source's last records, and none is stored yet; correct the query, or declare its fields in decode.value.columns")
 
 var errAbsent = errors.New("it reads a field that has not arrived yet as null; check the spelling, or declare the field in decode.value.columns")
 

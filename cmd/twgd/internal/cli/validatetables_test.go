@@ -91,3 +91,16 @@ func TestValidateLoadsFunctions(t *testing.T) {
 	l.must(os.WriteFile(module, []byte("not a module"), 0o644))
 	l.wants(exit.Failed, []string{"cannot be loaded"}, "validate", "-c", file)
 }
+
+func TestValidateChecksQueriesWithTheLastRecordsOfTheSource(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	file := l.inferring(`select * from orders where \"kind\"::text ~ 'view'`)
+	if out := l.wants(exit.Incomplete, []string{"not type-checked"}, "validate", "--connect", "-c", file); strings.Contains(out, "single quotes") {
+		t.Errorf("without any column, the name is taken for a string:\n%s", out)
+	}
+	l.produce(`{"kind": "view"}`)
+	l.wants(exit.Done, []string{"table t: ok: ", "kind text"}, "validate", "--connect", "-c", file)
+	l.wants(exit.Incomplete, []string{"it does not fit the source's last records", `did you mean "kind"?`},
+		"validate", "--connect", "-c", l.inferring("select knid from orders"))
+}

@@ -245,6 +245,8 @@ func (p *Program) addItem(c *compiler, item syntax.Item) {
 // special are the columns to which sinks attach a meaning. A query can pass them on, but not compute them.
 var special = []string{column.Extra, column.Key, column.Operation, column.Unchanged}
 
+func isOrdinary(f column.Field) bool { return !slices.Contains(special, f.Name) }
+
 func (p *Program) addColumn(c *compiler, name string, e *expr) {
 	switch {
 	case name == "":

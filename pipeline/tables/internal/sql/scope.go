@@ -268,7 +268,7 @@ func (c *compiler) ofTable(n *syntax.Node) *expr {
 	hint := advice.Suggest(n.Text, fieldname.Of(c.columns))
 	if n.Text == c.table {
 		hint = "; " + advice.WholeRow
-	} else if n.Quoted && !c.isOptional(n) && !strings.Contains(hint, "did you mean") {
+	} else if n.Quoted && !c.isOptional(n) && slices.ContainsFunc(c.columns, isOrdinary) && !strings.Contains(hint, "did you mean") {
 		hint = "; strings take single quotes" + hint
 	}
 	subject := "table " + c.table
