@@ -113,6 +113,7 @@ func (f *forgetFlags) run(cmd *cobra.Command, cfg *nodeconfig.Config, r *pipelin
 		warnOfReplicas(cmd, r.Config)
 	}
 	noteOldKeys(cmd, r.Config, s)
+	warnOfRenamedFields(cmd, r.Config, s)
 	if !f.yes {
 		warnOfExpiry(cmd, r.Config)
 		return countForgotten(cmd, r, s, keys)

@@ -131,6 +131,24 @@ func noteOldKeys(cmd *cobra.Command, c *pipeline.Config, s *forget.Selection) {
 	}
 }
 
+// warnOfRenamedFields names the field to use if a condition has the name that a query has given to it.
+func warnOfRenamedFields(cmd *cobra.Command, c *pipeline.Config, s *forget.Selection) {
+	for _, condition := range s.Where {
+		name, _, _ := strings.Cut(condition.Field, ".")
+		var told []string
+		for _, table := range c.Tables {
+			traits, _ := c.Definitions().TraitsOf(table.Name) // the configuration was checked
+			field := traits.Sources([]string{name})[0]
+			if field == "" || strings.EqualFold(field, name) || slices.Contains(told, field) {
+				continue
+			}
+			told = append(told, field)
+			fmt.Fprintln(cmd.ErrOrStderr(), termtext.Line(fmt.Sprintf("warning: --where names fields of the records, but table %s takes its column %s from the field %s; to select by that column, use --where %s=…",
+				table.Name, name, field, field+strings.TrimPrefix(condition.Field, name))))
+		}
+	}
+}
+
 // noteIcebergLimits names the places near an Iceberg table that no request searches.
 func noteIcebergLimits(cmd *cobra.Command, c *pipeline.Config) {
 	for _, k := range c.Sinks {
