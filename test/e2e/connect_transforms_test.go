@@ -123,7 +123,7 @@ func transformInput(kind, digit string) (records []harness.Record) {
 	return records
 }
 
-// comparableRow returns JSON without null members, and with numbers in one notation.
+// comparableRow returns JSON without null members, with numbers in one notation, and with times in UTC without their offset.
 func comparableRow(t *testing.T, row []byte) string {
 	var clean func(any) any
 	clean = func(v any) any {
@@ -131,6 +131,8 @@ func comparableRow(t *testing.T, row []byte) string {
 		case json.Number:
 			exact, _ := new(big.Rat).SetString(v.String())
 			return json.Number(strings.TrimSuffix(strings.TrimRight(exact.FloatString(20), "0"), "."))
+		case string:
+			return strings.TrimSuffix(v, "+00:00")
 		case map[string]any:
 			maps.DeleteFunc(v, func(_ string, member any) bool { return member == nil })
 			for name, member := range v {
@@ -148,9 +150,9 @@ func comparableRow(t *testing.T, row []byte) string {
 	return string(text)
 }
 
-// postgresTypeOf has the columns that the Postgres sink creates, which are wide enough for a later schema.
-var postgresTypeOf = map[string]string{"int16": "bigint", "int32": "bigint", "int64": "bigint", "float32": "double precision", "float64": "double precision", "boolean": "boolean", "string": "text",
-	"Decimal": "numeric", "Timestamp": "timestamp with time zone", "Date": "date", "Time": "time without time zone", "struct": "jsonb"}
+// postgresTypeOf has the columns that the Postgres sink creates with columns: jdbc_quoted. An int16 comes only from Cast here.
+var postgresTypeOf = map[string]string{"int16": "integer", "int32": "integer", "int64": "bigint", "float32": "real", "float64": "double precision", "boolean": "boolean", "string": "text",
+	"Decimal": "numeric", "Timestamp": "timestamp without time zone", "Date": "date", "Time": "time without time zone", "struct": "jsonb"}
 
 // Each connector runs in a real worker, and as twgd converts it. The tables must have what a JDBC sink would get.
 func TestConvertedTransformsMatchConnect_Long(t *testing.T) {

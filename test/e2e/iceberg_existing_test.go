@@ -254,7 +254,7 @@ iceberg.tables.evolve-schema-enabled=%t
 				t.Fatalf("%q: %v\n%s\n%s", args, err, out, text)
 			}
 		}
-		l.reads(table, everyRow, map[bool]string{false: `id=2 _extra={"new":"x"}`, true: "id=2 new=x"}[evolves])
+		l.reads(table, everyRow, map[bool]string{false: "id=2", true: "id=2 new=x"}[evolves])
 	}
 }
 

@@ -35,7 +35,7 @@ func TestConfigFromConnect(t *testing.T) {
 	if err := os.WriteFile(file, []byte("name=orders\nconnector.class=JdbcSink\ntopics=orders\nconnection.url=jdbc:postgresql://db/shop\nerrors.tolerance=none\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	l.wants(exit.Done, []string{"#   errors.tolerance: twgd quarantines", "['kafka:9092']", "to: s3://bucket/raw", "settings without an equivalent: 2;"},
+	l.wants(exit.Done, []string{"#   errors.tolerance: twgd quarantines", "['kafka:9092']", "to: s3://bucket/raw", "settings without an equivalent: 1;"},
 		"config", "from-connect", file, "--brokers", "kafka:9092", "--raw", "s3://bucket/raw")
 	l.wants(exit.Done, []string{`"kind": "unsupported"`}, "config", "from-connect", file, "-o", "json")
 	l.wants(exit.Usage, []string{"twgd cannot use some values", "raw.to"}, "config", "from-connect", file, "--raw", "ftp://host/raw")

@@ -1,6 +1,8 @@
 package fromconnect
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"net/url"
 	"regexp"
@@ -26,7 +28,7 @@ type connector struct {
 	tables        []*tree
 	ownRegistries []*tree
 	notes         []Note
-	err           error // the first one
+	refusals      []refusal
 
 	topics []string
 	typed  bool // values are decoded
@@ -49,10 +51,29 @@ func (c *connector) note(kind, key, text string) {
 	}
 }
 
+// refusal is a reason why a connector cannot be converted.
+type refusal struct {
+	subject string // the setting, or the prefix of a transform's settings
+	err     error
+}
+
+var ofTransform = regexp.MustCompile(`^transforms\.[^.]+\.`)
+
+// fail refuses the connector. Only the first reason for each setting or transform counts, since later ones may follow from it.
 func (c *connector) fail(key, text string) {
-	if c.err == nil {
-		c.err = fmt.Errorf("%s: %s", c.label(key), text)
+	subject := cmp.Or(ofTransform.FindString(key), key)
+	if !slices.ContainsFunc(c.refusals, func(r refusal) bool { return r.subject == subject }) {
+		c.refusals = append(c.refusals, refusal{subject, fmt.Errorf("%s: %s", c.label(key), text)})
 	}
+}
+
+// err returns all refusals, one on each line, or nil.
+func (c *connector) err() error {
+	var all []error
+	for _, r := range c.refusals {
+		all = append(all, r.err)
+	}
+	return errors.Join(all...)
 }
 
 // first returns the first of several names of a setting that has a value, or else the last.

@@ -71,14 +71,20 @@ func Convert(f File, o Options) (Result, error) {
 	v.hasSinks = slices.ContainsFunc(connectors, func(p properties) bool { return kindOf(p) != nil })
 	for _, p := range connectors {
 		c := v.newConnector(p)
-		if c.convert(); c.err != nil && len(connectors) == 1 {
-			return Result{}, fmt.Errorf("%s: %w", f.Name, c.err)
+		c.convert()
+		if err := c.err(); err != nil && len(connectors) == 1 {
+			return Result{}, fmt.Errorf("%s: %w", f.Name, err)
 		}
 		v.add(c)
 	}
 	if len(v.streams) == 0 {
-		first := v.Notes[len(v.Notes)-1]
-		return Result{}, fmt.Errorf("%s: no connector can be converted; for %s: %s", f.Name, first.Connector, first.Text)
+		reasons := ""
+		for _, n := range v.Notes {
+			if n.Setting == wholeConnector {
+				reasons += "\nfor " + n.Connector + ": " + n.Text
+			}
+		}
+		return Result{}, fmt.Errorf("%s: no connector can be converted%s", f.Name, reasons)
 	}
 	if o.Raw == "" {
 		v.Notes = append(v.Notes, Note{Kind: Action, Setting: "raw.to", Text: "twgd first stores every record here; a cluster needs a bucket (use --raw)"})
@@ -145,7 +151,7 @@ func (c *connector) convert() {
 	c.kind = kindOf(c.settings)
 	switch {
 	case !c.has("connector.class"):
-		c.err = errNoConnector
+		c.refusals = append(c.refusals, refusal{err: errNoConnector})
 		return
 	case strings.ContainsAny(c.get("connector.class"), `"'`):
 		c.fail("connector.class", "remove the quotes, which are part of a property's value")
@@ -178,10 +184,15 @@ func (c *connector) convert() {
 	c.noteUnused()
 }
 
+// wholeConnector is the setting of a note on a connector that was left out.
+const wholeConnector = "the whole connector"
+
 // add keeps a converted connector, or notes why it was left out.
 func (v *conversion) add(c *connector) {
-	if c.err != nil {
-		v.Notes = append(v.Notes, Note{Unsupported, c.name, "the whole connector", c.err.Error()})
+	for _, r := range c.refusals {
+		v.Notes = append(v.Notes, Note{Unsupported, c.name, wholeConnector, r.err.Error()})
+	}
+	if len(c.refusals) > 0 {
 		return
 	}
 	v.streams, v.registries, v.Notes = append(v.streams, c.stream), append(v.registries, c.ownRegistries...), append(v.Notes, c.notes...)

@@ -93,7 +93,7 @@ func TestWorker(t *testing.T) {
 	worker := &File{"worker", []byte("bootstrap.servers=k:1\nconsumer.client.rack=r\nconsumer.ssl.key.password=hunter2\noffset.storage.topic=o\n" +
 		"value.converter=JsonConverter\nvalue.converter.schemas.enable=false\n")}
 	for own, want := range map[string][]string{
-		"":                                  {"['k:1']", "rack: r", "others: infer\n        infer_times: text\n    sinks", "consumer.ssl.key.password (worker)", "offset.storage.topic (worker)"},
+		"":                                  {"['k:1']", "rack: r", "others: infer\n        infer_times: text\n        connector: jdbc\n    sinks", "consumer.ssl.key.password (worker)", "offset.storage.topic (worker)"},
 		"value.converter=JsonConverter":     {"unwrap: connect"},
 		"consumer.override.client.rack=own": {"rack: own"},
 	} {

@@ -9,8 +9,7 @@ func (c *connector) convertValue() {
 	}
 	if c.kind == debeziumJDBC && !c.chain.unwrapped && !c.chain.changesFields() { // its JDBC sink unwraps change events itself
 		c.chain.unwrapped = true
-		c.note(Action, "connector.class", "whole change events are assumed, and other records are rejected; for flattened events, set unwrap to connect or remove it, "+
-			"and remove truncates and any condition on _op")
+		c.noteFlattenedEvents()
 	}
 	if c.chain.unwrapped {
 		if c.class("value.converter") == "ProtobufConverter" {
@@ -24,13 +23,42 @@ func (c *connector) convertValue() {
 	if !c.schemaless() { // otherwise a time that is finer than a microsecond would be null
 		value.set("nanoseconds", "truncate")
 	}
-	if c.plainJSON() && !c.schemaless() && !strings.EqualFold(c.get(nullToDefault), "false") {
-		c.note(Unsupported, nullToDefault, "a null stays null, where JsonConverter gives the field the default of its schema")
+	value.setGiven("connector", c.kind.mimicked)
+	if !c.schemaless() && c.replacesNulls() {
+		value.set("nulls", "default")
 	}
 	if !c.schemaless() && c.kind != debeziumJDBC { // only that connector knows Debezium's types
 		value.set("debezium_types", "encoded")
 	}
 	c.stream.set("decode.value", value)
+}
+
+// noteFlattenedEvents names the edits for a topic of plain rows, which Debezium's sink also accepts.
+func (c *connector) noteFlattenedEvents() {
+	unwrap := "remove unwrap"
+	if c.plainJSON() {
+		unwrap = "set decode.value.unwrap to connect"
+	}
+	c.note(Action, "connector.class", "whole change events are assumed, and other records are rejected; for flattened events, "+unwrap+
+		", and remove truncates and the condition on _op if they are there")
+}
+
+// replacesNulls reports whether a null gets the default of its field: from the converter, a transform or the connector.
+func (c *connector) replacesNulls() bool {
+	const setting = "replace.null.with.default"
+	byDefault := func(key string) bool { return c.choice(key, "true", "false") == "true" }
+	var byConverter bool
+	switch class := c.class("value.converter"); {
+	case c.plainJSON():
+		byConverter = byDefault("value.converter." + setting)
+	case class == "ProtobufConverter", class == "JsonSchemaConverter":
+		return false
+	case strings.HasPrefix(c.get("value.converter"), "io.apicurio."):
+	default:
+		byConverter = !c.flag("value.converter.ignore.default.for.nullables")
+	}
+	byConnector := c.kind != debeziumJDBC && (c.kind != confluentJDBC || byDefault(setting))
+	return byConverter || byConnector || c.chain.replacesNulls
 }
 
 // decoding converts the converter of the key or the value. It returns nil if that yields no fields.
@@ -161,5 +189,3 @@ func (c *connector) glue(prefix string) *tree {
 	}
 	return r
 }
-
-const nullToDefault = "value.converter.replace.null.with.default"

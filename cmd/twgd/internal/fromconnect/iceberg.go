@@ -74,12 +74,6 @@ func (c *connector) dynamicTables(iceberg *tree, n naming) {
 
 const autoCreate, evolveSchema = "iceberg.tables.auto-create-enabled", "iceberg.tables.evolve-schema-enabled"
 
-// keepsColumns reports whether the sink can fill the columns that the table has, and leave all other fields in _extra.
-// The connector must not add columns, the records must have no schema, and no query may need their fields.
-func (c *connector) keepsColumns() bool {
-	return !c.upserts() && !c.flag(evolveSchema) && c.schemaless() && !c.chain.changesFields()
-}
-
 func (c *connector) upserts() bool {
 	return c.flag(upsertMode) || c.has(cdcField)
 }
@@ -123,24 +117,18 @@ func (c *connector) convertTableProperties(iceberg *tree) {
 // continueTables converts a connector that appends rows.
 func (c *connector) continueTables(iceberg *tree) {
 	c.note(Action, "iceberg.tables", "twgd adds metadata columns to the table; `twgd validate --connect` checks an existing one")
-	creates, evolves := c.flag(autoCreate), c.flag(evolveSchema)
-	iceberg.set("create", creates || evolves || c.keepsColumns())
-	switch {
-	case c.keepsColumns(): // the sink then adds only its own columns
-		c.stream.set("decode.value.others", "extra")
-		c.note(Action, "iceberg.tables", "fields without a column are stored in the column _extra; create the table first, or twgd creates one without columns for fields")
-	case evolves && !creates:
-		c.note(Unsupported, evolveSchema, "create: true both creates the table and adds columns")
-	case creates && !evolves:
-		c.stream.set("decode.evolve", "extra")
-		c.note(Action, evolveSchema, "the fields of the first records that twgd reads get columns, and later fields are stored in the column _extra; "+
-			"leave out of the query any field that the table must not get")
-	case !creates:
-		c.note(Action, evolveSchema, "the connector drops a field without a column, but twgd blocks: leave such fields out of the query. "+
-			"Then add the metadata columns that `twgd validate --connect` lists, or set create: true")
+	iceberg.set("create", true) // for those columns
+	if !c.flag(autoCreate) {
+		c.note(Action, autoCreate, "unlike the connector, twgd creates a missing table, with the fields of its first records")
 	}
-	if evolves && c.schemaless() {
-		c.note(Unsupported, evolveSchema, "a struct gains no members: an object with a new member is also stored in _extra, a new object gets a column of JSON text, and a new number a double unless it is an id")
+	switch {
+	case !c.flag(evolveSchema):
+		iceberg.set("columns", "existing")
+	case len(c.routes) > 0 && c.has(routeField): // a topic's fields are those of the records of all tables
+		iceberg.set("columns", "filled")
+	}
+	if c.flag(evolveSchema) && c.schemaless() {
+		c.note(Unsupported, evolveSchema, "a struct gains no members: an object with a new member is also stored in _extra, and a new object gets a column of JSON text")
 	}
 	iceberg.set("snapshots.keep", 0)
 	c.note(Action, "iceberg.tables", "like the connector, twgd expires no snapshots; if no other job does, remove snapshots.keep")
@@ -150,7 +138,10 @@ func (c *connector) continueTables(iceberg *tree) {
 // replicateToNewTables converts the modes in which Tabular's connector replaces rows.
 func (c *connector) replicateToNewTables(routes []route) {
 	c.used[autoCreate] = true
-	c.used[evolveSchema] = true
+	if !c.flag(evolveSchema) && !c.chain.listsFields() {
+		c.fail(evolveSchema, "without it, the connector drops the fields that its table lacks, but with upserts twgd fills a new table, which would get them; "+
+			"list the table's columns in the option include of the transform ReplaceField$Value, or set it to true")
+	}
 	c.note(Action, c.first(cdcField, upsertMode), "twgd cannot continue a table with the connector's upserts, so it fills a new one, whose name ends in "+c.suffix()+
 		", with all fields and from the start of the topics; if they no longer have every row, have the source send a new snapshot. Then point readers at the new table")
 	lacksColumns := func(r route) bool { return !c.has(c.setting(r, "id-columns")) }
@@ -159,6 +150,8 @@ func (c *connector) replicateToNewTables(routes []route) {
 	if c.typed && (c.chain.unwrapped && c.has("key.converter") || byRecordKey) { // a delete takes its key columns from it
 		if key := c.decoding("key"); key != nil {
 			c.stream.set("decode.key", key)
+		} else {
+			c.chain.keyedByBytes = byRecordKey
 		}
 	}
 	c.chain.removesRows = c.deletesByEvent()

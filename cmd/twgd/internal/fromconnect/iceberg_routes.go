@@ -38,8 +38,8 @@ func (c *connector) fixedRoutes(tables []string) (routes []route) {
 		c.fail(routeField, "routes need a value converter that yields fields")
 	case c.upserts():
 		c.fail(routeField, "with upserts, a record for one table would remove the row with its key from the others; use a topic for each table")
-	case !c.keepsColumns():
-		c.note(Action, routeField, "each table gets the columns of all records, and a field has one type for all of them; to separate them, list the columns in each query")
+	case c.flag(evolveSchema):
+		c.note(Unsupported, routeField, "a new field gets the same type in all tables")
 	}
 	return routes
 }
@@ -47,9 +47,6 @@ func (c *connector) fixedRoutes(tables []string) (routes []route) {
 // fieldText returns SQL for the text of the field whose path a setting has.
 func (c *connector) fieldText(key string) string {
 	path := strings.Split(c.get(key), ".")
-	if c.keepsColumns() {
-		path = slices.Insert(path, 0, "_extra")
-	}
 	text := quoteName(path[0])
 	for i, name := range path[1:] {
 		switch {

@@ -7,7 +7,7 @@ import (
 
 func TestIcebergDecodesTheKeysOfChangeEvents(t *testing.T) {
 	const sink = "name=a\nconnector.class=IcebergSink\ntopics=t\niceberg.tables=n.t\niceberg.catalog.type=rest\niceberg.catalog.uri=http://c\n" +
-		"value.converter=AvroConverter\nvalue.converter.schema.registry.url=http://r\n"
+		"value.converter=AvroConverter\nvalue.converter.schema.registry.url=http://r\n" + evolveSchema + "=true\n"
 	const changes = "transforms=d\ntransforms.d.type=DebeziumTransform\niceberg.tables.cdc-field=_cdc.op\niceberg.tables.default-id-columns=id\n"
 	const avroKey = "key.converter=AvroConverter\nkey.converter.schema.registry.url=http://r\n"
 	for own, want := range map[string]string{
@@ -27,7 +27,7 @@ func TestIcebergDecodesTheKeysOfChangeEvents(t *testing.T) {
 }
 
 const twoTables = "name=a\nconnector.class=IcebergSink\ntopics=t\niceberg.tables=n.x,n.y\niceberg.catalog.type=rest\niceberg.catalog.uri=http://c\n" +
-	"value.converter=JsonConverter\n"
+	"value.converter=JsonConverter\n" + evolveSchema + "=true\n"
 
 const routed = twoTables + "iceberg.tables.route-field=a.b.c\niceberg.table.n.x.route-regex=it's\n"
 
@@ -35,8 +35,7 @@ func TestIcebergTablesBecomeSinks(t *testing.T) {
 	const schemaless = "value.converter.schemas.enable=false\n"
 	for settings, want := range map[string]string{
 		routed:              `where (("a")."b")."c"::text ~ '^(?:it''s)$'`,
-		routed + schemaless: `where ("_extra" -> 'a' -> 'b' ->> 'c') ~`,
-		routed + schemaless + "iceberg.tables.evolve-schema-enabled=true":                      `where ("a" -> 'b' ->> 'c') ~`,
+		routed + schemaless: `where ("a" -> 'b' ->> 'c') ~`,
 		twoTables + "iceberg.tables.upsert-mode-enabled=true\niceberg.table.n.y.id-columns=id": "- name: r2_y iceberg: table: n.y_twgd keep: latest key: [id] key_from: value deletes: ignore catalog:",
 	} {
 		if got := convert(t, File{"f", []byte(settings)}, Options{}); !strings.Contains(strings.Join(strings.Fields(got), " "), want) {
@@ -62,7 +61,7 @@ func TestIcebergRoutesWithoutAnEquivalentAreRefused(t *testing.T) {
 func TestIcebergDeleteMarkerBecomesAFilter(t *testing.T) {
 	const marked = twoTables + "iceberg.tables=n.x\niceberg.tables.cdc-field=op\niceberg.tables.default-id-columns=id\nkey.converter=JsonConverter\n"
 	const newKey, castID = "transforms.k.type=ValueToKey\ntransforms.k.fields=id\n", "transforms.c.type=Cast$Value\ntransforms.c.spec=id:string\n"
-	const byValue, byRecordKey = "keep: latest key: [id] key_from: value", "keep: latest key: [id]"
+	const byValue, byRecordKey = "keep: latest key: [id] key_from: value metadata: key", "keep: latest key: [id] metadata: key"
 	for _, c := range []struct{ more, has, ends string }{
 		{"", `where coalesce("op"::text, '') !~* '^\s*d' sinks: - name: table from: t1_deletes`, byValue},
 		{"transforms=k\n" + newKey, "from: t1_deletes", byValue},

@@ -17,6 +17,10 @@ func convertJDBC(c *connector) string {
 	c.convertEvolution(pg)
 	if c.typed {
 		pg.set("rows", "typed")
+		pg.set("columns", "jdbc")
+	}
+	if c.typed && c.quotesNames() {
+		pg.set("columns", "jdbc_quoted")
 	}
 	if n := c.bounded("batch.size", 1, 10_000_000); n > 0 {
 		pg.set("batch.rows", n)
@@ -31,9 +35,13 @@ func (c *connector) convertEvolution(pg *tree) {
 		pg.set("create", c.choice("schema.evolution", "none", "basic") == "basic")
 	} else {
 		creates, evolves := c.flag("auto.create"), c.flag("auto.evolve")
-		pg.set("create", creates || evolves)
-		if creates != evolves {
-			c.note(Unsupported, c.first("auto.evolve", "auto.create"), "create: true both creates tables and adds columns")
+		pg.set("create", evolves)
+		if evolves && !creates {
+			c.note(Unsupported, "auto.evolve", "create: true both creates tables and adds columns")
+		}
+		if creates && !evolves {
+			c.note(Unsupported, "auto.create", "twgd creates no table, because create: true would also add a column for each new field; "+
+				"create the tables of new topics yourself")
 		}
 	}
 }
@@ -72,7 +80,9 @@ func (c *connector) convertReplica(pg *tree, fieldsKey string, fromValue bool) {
 	pg.set("keep", "latest")
 	c.chain.keepsLatest = true
 	c.note(Action, "insert.mode", "an existing table needs twgd's metadata columns; with create: true its owner adds them, and otherwise the status shows the ALTER TABLE")
-	c.note(Unsupported, "insert.mode", "a record replaces all fields of its row, so a field that its schema lacks becomes null, where the connector keeps the earlier value")
+	if class := c.class("value.converter"); class == "ProtobufConverter" || class == "JsonSchemaConverter" {
+		c.note(Unsupported, "insert.mode", "a field that a record's schema lacks becomes null, where the connector keeps the earlier value")
+	}
 	fields := c.list(fieldsKey)
 	if !fromValue {
 		fields, fromValue = c.keyColumns(fieldsKey, fields)
@@ -87,6 +97,8 @@ func (c *connector) convertReplica(pg *tree, fieldsKey string, fromValue bool) {
 	case !fromValue:
 		if key := c.decoding("key"); key != nil {
 			c.stream.set("decode.key", key)
+		} else {
+			c.chain.keyedByBytes = len(fields) == 0
 		}
 	case len(fields) == 0:
 		c.fail(fieldsKey, "list the fields that identify a row")
@@ -134,7 +146,7 @@ func (c *connector) convertAppending(modeKey, from, fieldsKey string) {
 	} else if from != "none" {
 		c.note(Unsupported, modeKey, "each record becomes a row, identified by _twg_record_id; for one row per key, use keep: latest")
 	}
-	c.note(Action, "insert.mode", "twgd appends rows with metadata columns: use a new table, or add these columns to the connector's")
+	c.note(Action, "insert.mode", "twgd appends rows with metadata columns: `twgd validate --connect` prints the statement that adds them to the connector's table")
 }
 
 var (

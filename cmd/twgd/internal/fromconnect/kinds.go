@@ -9,17 +9,18 @@ import (
 // kind is one vendor's connector. Those with the same class name differ in their settings and defaults.
 type kind struct {
 	family   string // the key in sinkConverters
+	mimicked string // the value of decode.value.connector
 	settings []group
 	release  string // if set, settings has all settings of this release
 }
 
 var (
-	confluentJDBC  = &kind{family: "jdbc", settings: confluentJDBCSettings}
-	debeziumJDBC   = &kind{family: "jdbc", settings: debeziumJDBCSettings, release: "Debezium's JDBC sink 3.3"}
+	confluentJDBC  = &kind{family: "jdbc", mimicked: "jdbc", settings: confluentJDBCSettings}
+	debeziumJDBC   = &kind{family: "jdbc", mimicked: "debezium_jdbc", settings: debeziumJDBCSettings, release: "Debezium's JDBC sink 3.3"}
 	confluentS3    = &kind{family: "s3", settings: s3Settings}
 	aivenS3        = &kind{family: "aiven-s3", settings: s3Settings}
-	apacheIceberg  = &kind{family: "iceberg", settings: icebergSettings, release: "Apache's Iceberg sink 1.12"}
-	tabularIceberg = &kind{family: "iceberg", settings: slices.Concat(tabularSettings, icebergSettings)}
+	apacheIceberg  = &kind{family: "iceberg", mimicked: "iceberg", settings: icebergSettings, release: "Apache's Iceberg sink 1.12"}
+	tabularIceberg = &kind{family: "iceberg", mimicked: "iceberg", settings: slices.Concat(tabularSettings, icebergSettings)}
 	postgresSource = &kind{settings: postgresSourceSettings}
 )
 

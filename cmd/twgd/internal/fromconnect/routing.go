@@ -21,7 +21,7 @@ func (t step) route() {
 	if t.when != "" {
 		t.refuse("with its predicate, only some records get the new name; put the condition into its regex")
 	}
-	if t.err != nil {
+	if len(t.refusals) > 0 {
 		return
 	}
 	// Connect tests the whole name, but replaces the first match, which can be shorter.
@@ -76,6 +76,19 @@ func (n naming) lowerCase(topics []string) naming {
 		n.rules = append(slices.Clone(n.rules), topicname.Rule{Match: ".+", Replace: "$L$0"})
 	}
 	return n
+}
+
+// mergesTopics reports whether two topics get the same table. If the topics are not known, it recognizes only a fixed name.
+func (n naming) mergesTopics(topics []string) bool {
+	if len(topics) == 0 {
+		isFixed := func(r topicname.Rule) bool { return r != dotsToUnderscores && !strings.Contains(r.Replace, "$") }
+		return !strings.Contains(n.name, topicname.Placeholder) || slices.ContainsFunc(n.rules, isFixed)
+	}
+	tables := map[string]bool{}
+	for _, topic := range topics {
+		tables[n.rules.Expand(n.name, topic)] = true
+	}
+	return len(tables) < len(topics)
 }
 
 // bySchema returns the naming for a Postgres replica that takes the schema from the name, which may be table,
@@ -178,8 +191,9 @@ func (c *connector) jdbcTable(pg *tree) {
 	}
 	if !c.quotesNames() {
 		n = n.lowerCase(c.topics)
-	} else if c.flag("auto.create") || c.flag("auto.evolve") || c.has("schema.evolution") {
-		c.note(Unsupported, c.first("quote.identifiers", "quote.sql.identifiers"), "existing columns keep their capital letters, but twgd gives new columns lower-case names")
+	}
+	if c.chain.keepsLatest && n.mergesTopics(c.topics) {
+		c.note(Unsupported, key, "if several topics upsert the same key, a record clears the columns that its topic has never had, where the connector keeps them")
 	}
 	c.setTable(pg, key, n)
 }

@@ -46,8 +46,6 @@ func convertS3(c *connector) string {
 	c.chain.keepsMetadata = storesKeys || storesHeaders
 	if c.chain.keepsMetadata {
 		c.note(Unsupported, c.first("store.kafka.keys", "store.kafka.headers"), "the key and the headers are both in each row, and not in files of their own")
-	} else {
-		c.omitKeyAndHeaders()
 	}
 	c.noteAWSKeys("aws.access.key.id", "aws.secret.access.key")
 	return "lake"

@@ -87,9 +87,6 @@ func (c *connector) aivenFields(format string) {
 		c.fail(key, "twgd always writes the value; add it to the list, and leave its fields out with a derived table")
 	}
 	c.chain.keepsMetadata = slices.ContainsFunc(fields, among([]string{"key", "headers", "timestamp"}))
-	if !c.chain.keepsMetadata {
-		c.omitKeyAndHeaders()
-	}
 	hasEnvelope := c.choice("format.output.envelope", "true", "false") == "true" || len(fields) > 1
 	if hasEnvelope && format != "parquet" && c.plainJSON() && !c.chain.unwrapped && !c.chain.changesFields() {
 		c.stream.set("decode.value.others", "ignore")

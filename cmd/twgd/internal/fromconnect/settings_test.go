@@ -13,7 +13,7 @@ import (
 const (
 	confluentSink = "transforms=; "
 	apacheSink    = icebergSink + "connector.class=org.apache.iceberg.connect.IcebergSinkConnector; transforms=; iceberg.tables=n.t; "
-	tabularSink   = apacheSink + "connector.class=io.tabular.iceberg.connect.IcebergSinkConnector; "
+	tabularSink   = apacheSink + "connector.class=io.tabular.iceberg.connect.IcebergSinkConnector; " + evolveSchema + "=true; "
 	s3Sink        = "connector.class=io.confluent.connect.s3.S3SinkConnector; transforms=; s3.bucket.name=b; "
 	aivenSink     = "connector.class=io.aiven.kafka.connect.s3.AivenKafkaConnectS3SinkConnector; transforms=; aws.s3.bucket.name=b; "
 	postgresCDC   = "connector.class=PostgresConnector; transforms=; database.hostname=h; database.dbname=d; "
@@ -53,6 +53,7 @@ func TestSettingsThatKeepDataOutOrProtectItAreRefused(t *testing.T) {
 		apacheSink + "iceberg.hadoop.fs.s3a.encryption.algorithm=SSE-KMS",
 		apacheSink + "iceberg.tables.auto-create-props.encryption.key-id=k",
 		apacheSink + "iceberg.tables.write-props.write.metadata.metrics.column.ssn=none",
+		tabularSink + upsertMode + "=true; " + evolveSchema + "=false",
 		s3Sink + "s3.ssea.name=AES256",
 		s3Sink + "s3.sse.customer.key=hunter2",
 		s3Sink + "s3.acl.canned=bucket-owner-full-control",
@@ -105,10 +106,21 @@ func TestDefaultsOfEachConnectorAreConverted(t *testing.T) {
 		{apacheSink + "tasks.max=2", "let the connector commit once more", "No equivalent"},
 		{apacheSink + "tasks.max=2", "snapshots: keep: 0", "_twgd"},
 		{apacheSink + upsertMode + "=true", "both append rows", "keep: latest"},
-		{apacheSink + autoCreate + "=true", "evolve: extra", "create: false"},
-		{apacheSink + "tasks.max=2", "the connector drops a field without a column", "create: true"},
-		{apacheSink + autoCreate + "=true; value.converter=; value.converter.schemas.enable=false", "others: extra", "create: false"},
-		{apacheSink + "value.converter.schemas.enable=false; transforms=a; a.type=K.Cast$Value; a.spec=n:int64", "others: infer", "create: true"},
+		{apacheSink + autoCreate + "=true", "create: true columns: existing", "evolve: extra"},
+		{apacheSink + "tasks.max=2", "create: true columns: existing", "columns: filled"},
+		{apacheSink + evolveSchema + "=true", "connector: iceberg nulls: default", "columns:"},
+		{apacheSink + evolveSchema + "=true; " + routeField + "=f; iceberg.table.n.t.route-regex=a", "columns: filled", "columns: existing"},
+		{apacheSink + "value.converter.schemas.enable=false", "connector: iceberg", "nulls:"},
+		{tabularSink + upsertMode + "=true; " + evolveSchema + "=false; transforms=a; a.type=K.ReplaceField$Value; a.include=id", `select "id"`, "columns:"},
+		{confluentSink + "topics=x,y; table.name.format=both" + upsert, "if several topics upsert the same key", "{topic}"},
+		{confluentSink + "topics=; topics.regex=x.*; table.name.format=all" + upsert, "if several topics upsert the same key", "{topic}"},
+		{confluentSink + "auto.create=true", "create: false rows: typed columns: jdbc_quoted", "create: true"},
+		{confluentSink + "quote.sql.identifiers=never" + upsert, "metadata: key", "jdbc_quoted"},
+		{confluentSink + "key.converter=StringConverter" + upsert, "connector: jdbc", "metadata: key"},
+		{confluentSink + "value.converter.replace.null.with.default=false", "nulls: default", "debezium_jdbc"},
+		{confluentSink + "value.converter.replace.null.with.default=false; replace.null.with.default=false", "connector: jdbc", "nulls:"},
+		{debeziumUpsert + "value.converter.replace.null.with.default=false", "connector: debezium_jdbc", "nulls:"},
+		{debeziumUpsert + "batch.size=1", "metadata: key", "jdbc_quoted"},
 		{aivenSink + "aws.s3.endpoint=eu.example.com", "endpoint=https://eu.example.com&use_path_style=true", "parquet"},
 		{apacheSink + "iceberg.catalog.type=glue; iceberg.catalog.warehouse=s3a://b/w", "location: s3://b/w", "s3a"},
 		{apacheSink + nessie, "uri: http://n/iceberg/audit", "api/v2"},
@@ -122,7 +134,7 @@ func TestDefaultsOfEachConnectorAreConverted(t *testing.T) {
 		{s3Sink + "flush.size=1", "metadata: key", "headers are both"},
 		{s3Sink + "store.kafka.keys=true", "where not __kafka_tombstone", "metadata: key"},
 		{s3Sink + "behavior.on.null.values=write", "metadata: key", "tables:"},
-		{aivenSink + "file.name.template=/raw/d={{timestamp:unit=dd}}/{{topic}}", "to: s3://b/raw?region=us-east-1 format: ndjson compression: gzip metadata: key partition_by: day", "hour"},
+		{aivenSink + "file.name.template=/raw/d={{timestamp:unit=dd}}/{{topic}}", "to: s3://b/raw?region=us-east-1 format: ndjson compression: gzip partition_by: day metadata: key", "hour"},
 	} {
 		got := strings.Join(strings.Fields(convert(t, transformed(c.settings), Options{})), " ")
 		_, config, _ := strings.Cut(got, "version: 2")
@@ -171,5 +183,20 @@ func TestTablesHaveTheConnectorsNames(t *testing.T) {
 		if got := d.Renames.Expand(strings.Replace(d.Table, "{schema}.{table}", topicname.Placeholder, 1), "srv.dbo.Orders"); got != want {
 			t.Errorf("%s: got %s, want %s\n%s", settings, got, want, text)
 		}
+	}
+}
+
+func TestAllRefusalsAreShown(t *testing.T) {
+	_, err := Convert(transformed(s3Sink+"s3.ssea.name=AES256; s3.acl.canned=private; transforms=a; a.type=K.Cast$Value; a.spec=int8; a.other=1"), Options{})
+	if err == nil {
+		t.Fatal("the connector was converted")
+	}
+	var named []string
+	for line := range strings.Lines(strings.TrimPrefix(err.Error(), "f: ")) {
+		setting, _, _ := strings.Cut(line, ": ")
+		named = append(named, setting)
+	}
+	if got, want := strings.Join(named, " "), "s3.acl.canned s3.ssea.name transforms.a.type"; got != want {
+		t.Errorf("the refusals name %s, want %s:\n%v", got, want, err)
 	}
 }

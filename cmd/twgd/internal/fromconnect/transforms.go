@@ -20,6 +20,8 @@ type chain struct {
 	topicField topicField
 	computes   bool // a query computes a field from its value
 
+	replacesNulls bool // a transform gives a null the default of its field
+
 	unwrapped      bool   // change events are unwrapped
 	unwrapFollows  bool   // by a later transform
 	dropsTruncates bool   // a truncate event never reaches the connector
@@ -30,6 +32,7 @@ type chain struct {
 	deleteAsRow    *step  // the transform that gives a delete the fields of before, if any
 
 	keepsLatest   bool // the sink has one row per key
+	keyedByBytes  bool // that key is the record's, which is not decoded
 	removesRows   bool // in the connector too, a delete removes its row
 	keepsMetadata bool // the connector stores the record's key or headers
 }
@@ -44,6 +47,11 @@ type topicField struct {
 // changesFields reports whether a transform expects the fields of a row in the value.
 func (c *chain) changesFields() bool {
 	return c.key.fields != nil || slices.ContainsFunc(c.queries, func(q query) bool { return q.columns != "*" })
+}
+
+// listsFields reports whether a query selects only the fields that it names.
+func (c *chain) listsFields() bool {
+	return slices.ContainsFunc(c.queries, func(q query) bool { return !strings.HasPrefix(q.columns, "*") && !strings.HasSuffix(q.columns, ".*") })
 }
 
 // passesOn reports whether all queries select these fields as they are.
@@ -133,8 +141,8 @@ func (t step) translate(with func(step)) {
 		return
 	}
 	with(t)
-	if key := t.prefix + "replace.null.with.default"; t.flag(key) {
-		t.note(Unsupported, key, "a null stays null, even if its field has a default")
+	if t.flag(t.prefix + "replace.null.with.default") {
+		t.chain.replacesNulls = true
 	}
 	for _, key := range slices.Sorted(maps.Keys(t.settings)) {
 		if strings.HasPrefix(key, t.prefix) && !t.used[key] && t.has(key) {
@@ -280,17 +288,10 @@ func (c *connector) writeTables() (from string) {
 		c.sink.setAfter("name", "from", from)
 	}
 	// The key and the headers may hold what the transforms remove, and Connect's sinks do not store them.
-	if (len(c.tables) > 0 || c.chain.key.replaced()) && !c.chain.keepsLatest && !c.chain.keepsMetadata {
-		c.omitKeyAndHeaders()
-	}
-	return from
-}
-
-// omitKeyAndHeaders leaves the record's key and headers out of typed rows.
-func (c *connector) omitKeyAndHeaders() {
-	if c.typed {
+	if c.typed && !c.chain.keepsMetadata && !c.chain.keyedByBytes {
 		c.sinkOptions.set("metadata", "key")
 	}
+	return from
 }
 
 func tableName(text string) string {

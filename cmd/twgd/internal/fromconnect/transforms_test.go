@@ -26,27 +26,28 @@ const (
 	upsert       = "; insert.mode=upsert; pk.mode=record_key"
 	debeziumSink = "connector.class=io.debezium.connector.jdbc.JdbcSinkConnector; transforms=; "
 	icebergSink  = "connector.class=IcebergSink; iceberg.catalog.type=rest; iceberg.catalog.uri=http://c; "
+	evolvingSink = icebergSink + evolveSchema + "=true; "
 	router       = "a.type=K.RegexRouter; "
 )
 
 func TestTransformsBecomeQueriesAndOptions(t *testing.T) {
 	for settings, want := range map[string]string{
-		`a.type=K.ReplaceField$Value; a.blacklist=x"; a.renames=y:${z}`:                                                                     `select * except ("x""") rename ("y" as "$${z}") from "a"`,
-		"a.type=K.MaskField$Value; a.fields=x; a.replacement=' or '":                                                                        `else ''' or ''' end as "x")`,
-		icebergSink + "transforms=; iceberg.tables=n.t; iceberg.tables.upsert-mode-enabled=true; iceberg.table.n.t.id-columns=x":            "keep: latest key: [x] key_from: value deletes: ignore",
-		icebergSink + "a.type=DebeziumTransform; iceberg.tables=n.t; iceberg.tables.cdc-field=_cdc.op; iceberg.tables.default-id-columns=x": "keep: latest key: [x] key_from: value",
-		"a.type=K.MaskField$Key; a.fields=x":                                                                                                "metadata: key",
-		"a.type=K.Filter; p.type=RecordIsTombstone":                                                                                         "where not __kafka_tombstone",
-		"a.type=K.Filter; p.type=RecordIsTombstone; delete.enabled=true" + upsert:                                                           "deletes: ignore",
-		"a.type=K.Filter; p.type=RecordIsTombstone; b.type=ExtractNewRecordState":                                                           "where not __kafka_tombstone and _op is distinct from 't'",
-		"a.type=K.Flatten$Value; p.type=TopicNameMatches; p.pattern=other":                                                                  "holds for none of the topics",
-		"a.type=K.ValueToKey; a.fields=x,y" + upsert:                                                                                        "key: [x, y] key_from: value",
-		router + `a.regex=.*\.(.*); a.replacement=$1; topics=; topics.regex=shop.*`:                                                         `table: '{topic}' rename_topic: - match: "^(?:.*\\.(.*))$" replace: "$1"`,
-		router + `a.regex=s\.(.*); a.replacement=$1; topics=s.public.x,s.public.y`:                                                          `table: public.{topic}`,
-		router + `a.regex=.*; a.replacement=all; topics=x,y`:                                                                                "table: all create",
-		debeziumSink + "table.name.format=cdc.${source.schema}_${source.table}; topics=s.p.x,s.p.y":                                         `table: cdc.{topic} rename_topic: - match: "^(?:.*\\.)?([^.]+)\\.([^.]+)$" replace: "$1_$2"`,
-		debeziumSink + "table.name.format=${source.schema}.${source.table}; topics=s.p.x":                                                   "table: p.x create",
-		icebergSink + "a.type=DebeziumTransform; a.cdc.target.pattern=lake.{table}; iceberg.tables.cdc-field=_cdc.op; iceberg.tables.dynamic-enabled=true; iceberg.tables.route-field=_cdc.target; topics=s.p.x,s.p.y": "table: lake.{topic}_twgd rename_topic:",
+		`a.type=K.ReplaceField$Value; a.blacklist=x"; a.renames=y:${z}`:                                                                      `select * except ("x""") rename ("y" as "$${z}") from "a"`,
+		"a.type=K.MaskField$Value; a.fields=x; a.replacement=' or '":                                                                         `else ''' or ''' end as "x")`,
+		evolvingSink + "transforms=; iceberg.tables=n.t; iceberg.tables.upsert-mode-enabled=true; iceberg.table.n.t.id-columns=x":            "keep: latest key: [x] key_from: value deletes: ignore",
+		evolvingSink + "a.type=DebeziumTransform; iceberg.tables=n.t; iceberg.tables.cdc-field=_cdc.op; iceberg.tables.default-id-columns=x": "keep: latest key: [x] key_from: value",
+		"a.type=K.MaskField$Key; a.fields=x":                                                                                                 "metadata: key",
+		"a.type=K.Filter; p.type=RecordIsTombstone":                                                                                          "where not __kafka_tombstone",
+		"a.type=K.Filter; p.type=RecordIsTombstone; delete.enabled=true" + upsert:                                                            "deletes: ignore",
+		"a.type=K.Filter; p.type=RecordIsTombstone; b.type=ExtractNewRecordState":                                                            "where not __kafka_tombstone and _op is distinct from 't'",
+		"a.type=K.Flatten$Value; p.type=TopicNameMatches; p.pattern=other":                                                                   "holds for none of the topics",
+		"a.type=K.ValueToKey; a.fields=x,y" + upsert:                                                                                         "key: [x, y] key_from: value",
+		router + `a.regex=.*\.(.*); a.replacement=$1; topics=; topics.regex=shop.*`:                                                          `table: '{topic}' rename_topic: - match: "^(?:.*\\.(.*))$" replace: "$1"`,
+		router + `a.regex=s\.(.*); a.replacement=$1; topics=s.public.x,s.public.y`:                                                           `table: public.{topic}`,
+		router + `a.regex=.*; a.replacement=all; topics=x,y`:                                                                                 "table: all create",
+		debeziumSink + "table.name.format=cdc.${source.schema}_${source.table}; topics=s.p.x,s.p.y":                                          `table: cdc.{topic} rename_topic: - match: "^(?:.*\\.)?([^.]+)\\.([^.]+)$" replace: "$1_$2"`,
+		debeziumSink + "table.name.format=${source.schema}.${source.table}; topics=s.p.x":                                                    "table: p.x create",
+		evolvingSink + "a.type=DebeziumTransform; a.cdc.target.pattern=lake.{table}; iceberg.tables.cdc-field=_cdc.op; iceberg.tables.dynamic-enabled=true; iceberg.tables.route-field=_cdc.target; topics=s.p.x,s.p.y": "table: lake.{topic}_twgd rename_topic:",
 	} {
 		if got := convert(t, transformed(settings), Options{}); !strings.Contains(strings.Join(strings.Fields(got), " "), want) {
 			t.Errorf("%s: %s is missing:\n%s", settings, want, got)

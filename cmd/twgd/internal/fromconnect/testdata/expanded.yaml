@@ -2,9 +2,6 @@
 #
 # No equivalent in twgd:
 #   capture: the whole connector: connector.class: the converted sinks may still read its topics; to replace it, convert it alone
-#   json: value.converter.replace.null.with.default: a null stays null, where JsonConverter gives the field the default of its schema
-#   json: insert.mode: a record replaces all fields of its row, so a field that its schema lacks becomes null, where the connector keeps the earlier value
-#   mirror: insert.mode: a record replaces all fields of its row, so a field that its schema lacks becomes null, where the connector keeps the earlier value
 #
 # Before the first start:
 #   glue: bootstrap.servers: set source.kafka.brokers and its login, or convert again with --worker or --brokers
@@ -20,7 +17,7 @@
 #   mirror: consumer.override.sasl.jaas.config: set the environment variable MIRROR_KAFKA_CLIENT_ID to its clientId
 #   mirror: consumer.override.sasl.jaas.config: set the environment variable MIRROR_KAFKA_CLIENT_SECRET to its clientSecret
 #   mirror: value.converter.apicurio.registry.url: check that ids and id_bytes match the producers
-#   mirror: connector.class: whole change events are assumed, and other records are rejected; for flattened events, set unwrap to connect or remove it, and remove truncates and any condition on _op
+#   mirror: connector.class: whole change events are assumed, and other records are rejected; for flattened events, remove unwrap, and remove truncates and the condition on _op if they are there
 #   mirror: connection.url: set the environment variable MIRROR_DSN to postgres://user:password@host:5432/database
 #   mirror: insert.mode: an existing table needs twgd's metadata columns; with create: true its owner adds them, and otherwise the status shows the ALTER TABLE
 #   msk: bootstrap.servers: set source.kafka.brokers and its login, or convert again with --worker or --brokers
@@ -31,7 +28,7 @@
 #   secure: bootstrap.servers: set source.kafka.brokers and its login, or convert again with --worker or --brokers
 #   secure: name: stop the connector; twgd continues from the offsets of its consumer group
 #   secure: value.converter.schema.registry.url: set the environment variable SECURE_REGISTRY_URL to its value
-#   secure: insert.mode: twgd appends rows with metadata columns: use a new table, or add these columns to the connector's
+#   secure: insert.mode: twgd appends rows with metadata columns: `twgd validate --connect` prints the statement that adds them to the connector's table
 #   raw.to: twgd first stores every record here; a cluster needs a bucket (use --raw)
 version: 2
 registries:
@@ -67,6 +64,7 @@ streams:
       value:
         registry: glue
         nanoseconds: truncate
+        connector: iceberg
         debezium_types: encoded
       key:
         format: json
@@ -87,6 +85,7 @@ streams:
             age: 5m
           keep: latest
           deletes: ignore
+          metadata: key
   - name: json
     source:
       kafka:
@@ -102,6 +101,8 @@ streams:
         others: infer
         unwrap: connect
         nanoseconds: truncate
+        connector: jdbc
+        nulls: default
         debezium_types: encoded
       key:
         format: json
@@ -117,8 +118,10 @@ streams:
               replace: "$1"
           create: false
           rows: typed
+          columns: jdbc_quoted
           keep: latest
           deletes: ignore
+          metadata: key
   - name: mirror
     source:
       kafka:
@@ -142,6 +145,7 @@ streams:
         registry: mirror
         unwrap: debezium
         nanoseconds: truncate
+        connector: debezium_jdbc
     sinks:
       - name: db
         postgres:
@@ -152,10 +156,12 @@ streams:
               replace: _
           create: true
           rows: typed
+          columns: jdbc
           keep: latest
           key: [id]
           key_from: value
           deletes: ignore
+          metadata: key
   - name: msk
     source:
       kafka:
@@ -173,6 +179,7 @@ streams:
       value:
         registry: msk
         nanoseconds: truncate
+        nulls: default
         debezium_types: encoded
     tables:
       - name: t1_rows
@@ -208,6 +215,7 @@ streams:
       value:
         registry: secure
         nanoseconds: truncate
+        connector: jdbc
         debezium_types: encoded
     sinks:
       - name: db
@@ -216,3 +224,5 @@ streams:
           table: audit
           create: false
           rows: typed
+          columns: jdbc_quoted
+          metadata: key

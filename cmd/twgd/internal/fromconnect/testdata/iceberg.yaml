@@ -1,8 +1,5 @@
 # Converted from Kafka Connect.
 #
-# No equivalent in twgd:
-#   value.converter.replace.null.with.default: a null stays null, where JsonConverter gives the field the default of its schema
-#
 # Before the first start:
 #   bootstrap.servers: set source.kafka.brokers and its login, or convert again with --worker or --brokers
 #   name: the connector's group can be ahead of its table: pause the producers, let the connector commit once more, and only then stop it; `twgd validate --connect` checks the result
@@ -32,6 +29,8 @@ streams:
         others: infer
         unwrap: connect
         nanoseconds: truncate
+        connector: iceberg
+        nulls: default
         debezium_types: encoded
     tables:
       - name: t1_rows

@@ -1,9 +1,5 @@
 # Converted from Kafka Connect.
 #
-# No equivalent in twgd:
-#   insert.mode: a record replaces all fields of its row, so a field that its schema lacks becomes null, where the connector keeps the earlier value
-#   quote.sql.identifiers: existing columns keep their capital letters, but twgd gives new columns lower-case names
-#
 # Before the first start:
 #   bootstrap.servers: set source.kafka.brokers and its login, or convert again with --worker or --brokers
 #   name: stop the connector; twgd continues from the offsets of its consumer group
@@ -40,6 +36,8 @@ streams:
         registry: customers-sink
         unwrap: debezium
         nanoseconds: truncate
+        connector: jdbc
+        nulls: default
         debezium_types: encoded
         truncates: ignore
       key:
@@ -61,10 +59,12 @@ streams:
           table: customers_copy
           create: true
           rows: typed
+          columns: jdbc_quoted
           batch:
             rows: 3000
           keep: latest
           key: [tenant, id]
+          metadata: key
     quarantine:
       kafka:
         brokers: ['localhost:9092']

@@ -1,13 +1,13 @@
 # Converted from Kafka Connect.
 #
 # No equivalent in twgd:
-#   iceberg.tables.evolve-schema-enabled: a struct gains no members: an object with a new member is also stored in _extra, a new object gets a column of JSON text, and a new number a double unless it is an id
+#   iceberg.tables.route-field: a new field gets the same type in all tables
+#   iceberg.tables.evolve-schema-enabled: a struct gains no members: an object with a new member is also stored in _extra, and a new object gets a column of JSON text
 #
 # Before the first start:
 #   name: the connector's group can be ahead of its table: pause the producers, let the connector commit once more, and only then stop it; `twgd validate --connect` checks the result
 #   name: stop the connector; twgd continues from the offsets of its consumer group
 #   iceberg.tables: a table without a route-regex gets no records, and is left out
-#   iceberg.tables.route-field: each table gets the columns of all records, and a field has one type for all of them; to separate them, list the columns in each query
 #   iceberg.tables: twgd adds metadata columns to the table; `twgd validate --connect` checks an existing one
 #   iceberg.tables: like the connector, twgd expires no snapshots; if no other job does, remove snapshots.keep
 #   raw.to: twgd first stores every record here; a cluster needs a bucket (use --raw)
@@ -27,6 +27,7 @@ streams:
         format: json
         others: infer
         infer_times: text
+        connector: iceberg
     tables:
       - name: t1_rows
         sql: |
@@ -58,6 +59,7 @@ streams:
           roll:
             age: 5m
           create: true
+          columns: filled
           snapshots:
             keep: 0
           metadata: key
@@ -71,6 +73,7 @@ streams:
           roll:
             age: 5m
           create: true
+          columns: filled
           snapshots:
             keep: 0
           metadata: key
