@@ -45,7 +45,7 @@ func (t table) lines(columns []string) []string {
 // describe returns a column's type, and its values other than null.
 func (t table) describe(column string) string {
 	if t.Types[column] == "" {
-		return noColumn
+		return "no column"
 	}
 	var values []string
 	for _, r := range t.Rows {
@@ -64,7 +64,7 @@ type difference struct {
 }
 
 // compare requires that the tables which twgd has continued equal those which the connector has loaded alone, with
-// exactly the known differences.
+// exactly the known differences in structs. Apart from such structs, _extra must be empty.
 func compare(t *testing.T, continued, alone map[string]table, known []difference) {
 	t.Helper()
 	names := slices.Sorted(maps.Keys(alone))
@@ -85,13 +85,16 @@ func compare(t *testing.T, continued, alone map[string]table, known []difference
 				found = append(found, d)
 			}
 		}
+		if extra := got.describe("_extra"); len(known) == 0 && strings.Contains(extra, "=") {
+			t.Errorf("%s has values in _extra: %s", name, extra)
+		}
 		gotRows, wantRows := got.lines(equal), want.lines(equal)
 		if len(wantRows) == 0 || !slices.Equal(gotRows, wantRows) {
 			t.Errorf("%s has these rows after the takeover:\n%s\nand these with the connector alone:\n%s", name, strings.Join(gotRows, "\n"), strings.Join(wantRows, "\n"))
 		}
 	}
 	for _, d := range found {
-		if !slices.Contains(known, d) {
+		if !slices.Contains(known, d) || !strings.HasPrefix(d.connector, "struct<") {
 			t.Errorf("new difference: {%#q, %#q, %#q}", d.column, d.twgd, d.connector)
 		}
 	}
@@ -125,18 +128,12 @@ func properties(lines string) map[string]string {
 	return settings
 }
 
-// notTypeChecked is the exit code of a validation that cannot check a query before the first record is stored.
-const notTypeChecked = 6
-
-// takeOver converts a stopped connector, loads the rest of its topic, and audits the result.
-func (c connector) takeOver() {
-	c.Helper()
-	twgd := c.convert()
-	if code, stdout, stderr := twgd.run("validate", "--connect"); code != 0 && code != notTypeChecked {
-		c.Fatalf("the validation exits with code %d:\n%s%s", code, stdout, stderr)
-	}
-	twgd.must("run", "--once")
-	if code, stdout, stderr := twgd.run("audit", "--values"); code != 0 {
-		c.Errorf("the audit exits with code %d:\n%s%s", code, stdout, stderr)
+// takeOver loads the rest of a stopped connector's topic, and audits the result.
+func (s successor) takeOver() {
+	s.Helper()
+	s.must("validate", "--connect")
+	s.must("run", "--once")
+	if code, stdout, stderr := s.run("audit", "--values"); code != 0 {
+		s.Errorf("the audit exits with code %d:\n%s%s", code, stdout, stderr)
 	}
 }

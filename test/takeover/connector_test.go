@@ -83,6 +83,19 @@ func (c connector) awaitOffsets(n int64) {
 	})
 }
 
+// awaitTasks waits until the connector's group has settled with n members.
+func (c connector) awaitTasks(n int) {
+	c.Helper()
+	client, err := kgo.NewClient(kgo.SeedBrokers(suite.Kafka.Brokers()...))
+	harness.Must(c, err)
+	defer client.Close()
+	c.await(fmt.Sprintf("%d tasks", n), func() (string, bool) {
+		groups, err := kadm.NewClient(client).DescribeGroups(c.Context(), "connect-"+c.name)
+		group := groups["connect-"+c.name]
+		return fmt.Sprint(group.State, len(group.Members), err), group.State == "Stable" && len(group.Members) == n
+	})
+}
+
 // awaitRows waits until an Iceberg table, named namespace.table, has n rows.
 func (c connector) awaitRows(table string, n int) {
 	c.Helper()
@@ -155,6 +168,35 @@ func (c connector) convert() successor {
 		}
 	})
 	return s
+}
+
+// config returns twgd.yaml.
+func (s successor) config() string {
+	s.Helper()
+	text, err := os.ReadFile(filepath.Join(s.dir, "twgd.yaml"))
+	harness.Must(s, err)
+	return string(text)
+}
+
+// edit replaces a text in twgd.yaml.
+func (s successor) edit(old, text string) {
+	s.Helper()
+	config := s.config()
+	if !strings.Contains(config, old) {
+		s.Fatalf("the configuration lacks %q", old)
+	}
+	harness.Must(s, os.WriteFile(filepath.Join(s.dir, "twgd.yaml"), []byte(strings.ReplaceAll(config, old, text)), 0o600))
+}
+
+// refusal runs a command that must fail with a text, and returns its output.
+func (s successor) refusal(text string, args ...string) string {
+	s.Helper()
+	code, stdout, stderr := s.run(args...)
+	if code == 0 || !strings.Contains(stdout+stderr, text) {
+		s.Fatalf("twgd %q exits with code %d, want a refusal with %q:\n%s%s", args, code, text, stdout, stderr)
+	}
+	s.Logf("twgd %q:\n%s%s", args, stdout, stderr)
+	return stdout + stderr
 }
 
 // run runs twgd, and returns its exit code and its output.

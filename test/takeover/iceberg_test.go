@@ -3,6 +3,7 @@
 package takeover
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 
@@ -15,6 +16,7 @@ type icebergCase struct {
 	topicHalves
 	rows    map[string]rowCounts // by table
 	columns string               // if the user creates the table orders, its schema in pyarrow
+	tasks   int                  // if there is more than one
 }
 
 // rowCounts are the rows that the connector has in a table before the takeover, and at the end.
@@ -54,13 +56,38 @@ var (
 var icebergCases = map[string]icebergCase{
 	"appends":  {settings: oneTable + creates, topicHalves: flatOrders, rows: inOrders(2, 4)},
 	"noevolve": {settings: oneTable + "iceberg.tables.auto-create-enabled=true", topicHalves: flatOrders, rows: inOrders(2, 4)},
+	"nestednoevolve": {settings: oneTable + "iceberg.tables.auto-create-enabled=true",
+		topicHalves: topicHalves{
+			before: []harness.Record{addressed.flat(1, `"address":{"City":"Köln"}`)},
+			after: []harness.Record{orders.with(optional("ssn", text), optional("address", row{optional("doorCode", text)}.with(address...).schema())).
+				flat(2, `"ssn":"078-05-1120","address":{"doorCode":"007","zip":1067}`)}},
+		rows: inOrders(1, 2)},
+	"jsonnoevolve": {settings: oneTable + noSchemas + `
+		iceberg.tables.auto-create-enabled=true
+		transforms=rename
+		transforms.rename.type=org.apache.kafka.connect.transforms.ReplaceField$Value
+		transforms.rename.renames=userId:user_id`,
+		topicHalves: topicHalves{
+			before: []harness.Record{schemaless(1, `"userId":7,"geo":{"lat":1.5}`)},
+			after:  []harness.Record{schemaless(2, `"userId":8,"ssn":"078-05-1120","geo":{"lat":2.5,"street":"Elm"},"tags":[]`)}},
+		rows: inOrders(1, 2)},
+	"jsonroutes": {settings: creates + noSchemas + `
+		iceberg.tables=NAMESPACE.views,NAMESPACE.sales
+		iceberg.tables.route-field=type
+		iceberg.table.NAMESPACE.views.route-regex=view
+		iceberg.table.NAMESPACE.sales.route-regex=sale`,
+		topicHalves: topicHalves{
+			before: []harness.Record{schemaless(1, `"type":"view","page":"/"`), schemaless(2, `"type":"sale","total":1.5`)},
+			after:  []harness.Record{schemaless(3, `"type":"view","page":"/a","seconds":4`), schemaless(4, `"type":"sale","total":2.5,"card":"4111"`)}},
+		rows: map[string]rowCounts{"views": {1, 2}, "sales": {1, 2}}},
+	"fielddefault": {settings: oneTable + creates + unwrap, topicHalves: sameValues(withDefaults, `"state":"paid"`), rows: inOrders(2, 4)},
 	"routes": {settings: creates + `
 		iceberg.tables=NAMESPACE.ann,NAMESPACE.bob
 		iceberg.tables.route-field=customerName
 		iceberg.table.NAMESPACE.ann.route-regex=A.*
 		iceberg.table.NAMESPACE.bob.route-regex=Bob`,
 		topicHalves: flatOrders, rows: map[string]rowCounts{"ann": {1, 2}, "bob": {1, 2}}},
-	"partitions": {settings: oneTable + creates + "iceberg.tables.default-partition-by=customerName,bucket(id, 4)",
+	"partitions": {settings: oneTable + creates + "iceberg.tables.default-partition-by=customerName,bucket(id, 4)", tasks: 2,
 		topicHalves: topicHalves{
 			before: []harness.Record{addressed.flat(1, `"customerName":"Ann","address":{"City":"Köln"}`), inPartition(1, addressed.flat(2, ""))},
 			after: []harness.Record{inPartition(1, addressed.flat(3, `"customerName":"Ann"`)),
@@ -110,16 +137,22 @@ func TestIcebergSinkIsContinued(t *testing.T) {
 			topic, aloneIn, continuedIn := name+".public.Orders", name+"_alone", name
 			control := suite.Topic(t, 1, nil).Name
 			producer := c.createTopic(t, topic)
-			producer.Send(c.before...)
-			if c.columns != "" {
+			// Two tasks that both create the namespace make the catalog answer with an error, which ends one of them.
+			if c.columns != "" || c.tasks > 1 {
 				harness.Must(t, catalog.Python(t.Context(), createIceberg, nil, new(bool), c.columns, aloneIn, continuedIn))
 			}
 			start := func(namespace string) connector {
 				settings := properties(strings.ReplaceAll(c.settings, "NAMESPACE", namespace))
 				settings["topics"] = topic
+				settings["tasks.max"] = strconv.Itoa(max(c.tasks, 1))
 				return startConnector(t, "iceberg-"+namespace, icebergSettings(control, settings))
 			}
 			alone, replaced := start(aloneIn), start(continuedIn)
+			if c.tasks > 1 { // a task that joins restarts the coordinator, which then misses the files that were announced
+				alone.awaitTasks(c.tasks)
+				replaced.awaitTasks(c.tasks)
+			}
+			producer.Send(c.before...)
 			replaced.awaitOffsets(producer.Count())
 			for table, rows := range c.rows {
 				replaced.awaitRows(continuedIn+"."+table, rows.before)
@@ -132,22 +165,23 @@ func TestIcebergSinkIsContinued(t *testing.T) {
 				alone.awaitRows(aloneIn+"."+table, rows.end)
 			}
 			alone.stop()
-			replaced.takeOver()
+			replaced.convert().takeOver()
 
 			var read map[string]map[string]table
 			harness.Must(t, catalog.Python(t.Context(), readIceberg, nil, &read, aloneIn, continuedIn))
-			compare(t, read[continuedIn], read[aloneIn], icebergDifferences[name])
+			compare(t, read[continuedIn], read[aloneIn], structDifferences[name])
 		})
 	}
 }
 
-// createIceberg creates the table orders. Its arguments are the columns and the namespaces.
+// createIceberg creates namespaces, each with the table orders if that has columns. Its arguments are the columns and the namespaces.
 const createIceberg = `
 import pyarrow as pa
 lake = catalog()
 for namespace in sys.argv[2:]:
     lake.create_namespace(namespace)
-    lake.create_table((namespace, "orders"), pa.schema(eval(sys.argv[1])))
+    if sys.argv[1]:
+        lake.create_table((namespace, "orders"), pa.schema(eval(sys.argv[1])))
 print("true")
 `
 

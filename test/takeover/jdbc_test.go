@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -18,7 +20,7 @@ import (
 type jdbcCase struct {
 	settings string
 	topicHalves
-	remedy string // SQL that the manual prescribes before a takeover
+	remedies []func(twgd successor, dsn string) // what the user must do before the takeover
 }
 
 const (
@@ -34,31 +36,65 @@ const (
 		transforms.route.regex=.*\.(\w+)
 		transforms.route.replacement=$1
 		`
-	unwrap = `
+	inserts = "schema.evolution=basic\ndelete.enabled=false\n" + lastNamePart
+	unwrap  = `
 		transforms=unwrap
 		transforms.unwrap.type=io.debezium.transforms.ExtractNewRecordState
 		`
 )
 
 var jdbcCases = map[string]jdbcCase{
-	"defaults":  {settings: upserts, topicHalves: orderChanges},
-	"deletes":   {settings: upsertsAndDeletes + lastNamePart, topicHalves: orderChanges},
-	"truncates": {settings: upsertsAndDeletes + "truncate.enabled=true\ncollection.name.format=Copy_${topic}", topicHalves: orderChanges},
-	"quoted":    {settings: upsertsAndDeletes + lastNamePart + "quote.identifiers=true", topicHalves: orderChanges},
-	"flattened": {settings: upsertsAndDeletes + unwrap + "transforms.unwrap.delete.tombstone.handling.mode=tombstone", topicHalves: orderChanges},
-	"excluded":  {settings: upsertsAndDeletes + "field.exclude.list=qty", topicHalves: orderChanges},
-	"valuekey":  {settings: upserts + "primary.key.mode=record_value\nprimary.key.fields=id\ndelete.enabled=false", topicHalves: orderChanges},
-	"inserts": {settings: "schema.evolution=basic\ndelete.enabled=false\n" + lastNamePart, topicHalves: orderChanges,
-		remedy: `ALTER TABLE orders ADD _twg_record_id uuid UNIQUE, ADD __kafka_topic text, ADD __kafka_partition integer,
-			ADD __kafka_offset bigint, ADD __kafka_tombstone boolean, ADD _extra jsonb`},
-	"times":     {settings: upsertsAndDeletes, topicHalves: sameValues(debeziumTimes, recentTimes, earlyTimes)},
-	"finetimes": {settings: upsertsAndDeletes + lastNamePart, topicHalves: sameValues(debeziumTimes, fineTimes)},
-	"connecttimes": {settings: upsertsAndDeletes + lastNamePart, topicHalves: sameValues(connectTimes, someConnectTimes),
-		remedy: "ALTER TABLE orders ALTER at_ms TYPE timestamptz USING at_ms AT TIME ZONE 'UTC'"},
-	"types":        {settings: upsertsAndDeletes + lastNamePart, topicHalves: sameValues(otherTypes, otherValues)},
-	"newtimes":     {settings: upsertsAndDeletes + lastNamePart, topicHalves: newFields(debeziumTimes, recentTimes)},
-	"newtypes":     {settings: upsertsAndDeletes + lastNamePart, topicHalves: newFields(otherTypes, otherValues)},
-	"fielddefault": {settings: upsertsAndDeletes + lastNamePart, topicHalves: sameValues(orders.with(optional("state", text+`,"default":"new"`)), `"state":"paid"`)},
+	"defaults":    {settings: upserts, topicHalves: orderChanges},
+	"deletes":     {settings: upsertsAndDeletes + lastNamePart, topicHalves: orderChanges},
+	"truncates":   {settings: upsertsAndDeletes + "truncate.enabled=true\ncollection.name.format=Copy_${topic}", topicHalves: orderChanges},
+	"quoted":      {settings: upsertsAndDeletes + lastNamePart + "quote.identifiers=true", topicHalves: orderChanges},
+	"flattened":   {settings: upsertsAndDeletes + unwrap + "transforms.unwrap.delete.tombstone.handling.mode=tombstone", topicHalves: orderChanges},
+	"excluded":    {settings: upsertsAndDeletes + "field.exclude.list=qty", topicHalves: orderChanges},
+	"valuekey":    {settings: upserts + "primary.key.mode=record_value\nprimary.key.fields=id\ndelete.enabled=false", topicHalves: orderChanges},
+	"inserts":     {settings: inserts, topicHalves: orderChanges, remedies: []func(successor, string){addMetadataColumns}},
+	"flatinserts": {settings: inserts, topicHalves: flatTimes, remedies: []func(successor, string){expectFlattenedEvents, addMetadataColumns}},
+	"flatupserts": {settings: upsertsAndDeletes, topicHalves: flatOrders, remedies: []func(successor, string){expectFlattenedEvents}},
+	"lostfields":  {settings: upsertsAndDeletes + lastNamePart, topicHalves: lostFields},
+	"newdefaults": {settings: upsertsAndDeletes + lastNamePart, topicHalves: topicHalves{
+		before: []harness.Record{orders.created(1, "")},
+		after:  []harness.Record{orders.created(2, ""), withDefaults.created(3, `"state":"paid"`)}}},
+	"times":           {settings: upsertsAndDeletes, topicHalves: sameValues(debeziumTimes, recentTimes, earlyTimes)},
+	"finetimes":       {settings: upsertsAndDeletes + lastNamePart, topicHalves: sameValues(debeziumTimes, fineTimes)},
+	"connecttimes":    {settings: upsertsAndDeletes + lastNamePart, topicHalves: sameValues(connectTimes, someConnectTimes)},
+	"newconnecttimes": {settings: upsertsAndDeletes + lastNamePart, topicHalves: newFields(connectTimes, someConnectTimes)},
+	"types":           {settings: upsertsAndDeletes + lastNamePart, topicHalves: sameValues(otherTypes, otherValues)},
+	"newtimes":        {settings: upsertsAndDeletes + lastNamePart, topicHalves: newFields(debeziumTimes, recentTimes)},
+	"newtypes":        {settings: upsertsAndDeletes + lastNamePart, topicHalves: newFields(otherTypes, otherValues)},
+	"fielddefault":    {settings: upsertsAndDeletes + lastNamePart, topicHalves: sameValues(withDefaults, `"state":"paid"`)},
+}
+
+var flatTimes = topicHalves{before: []harness.Record{connectTimes.flat(1, someConnectTimes)}, after: []harness.Record{connectTimes.flat(2, someConnectTimes)}}
+
+var printedStatement = regexp.MustCompile(`have the owner run: (ALTER TABLE .*;)`)
+
+// addMetadataColumns runs the one statement that the validation prints for a table that twgd does not alter itself.
+func addMetadataColumns(twgd successor, dsn string) {
+	twgd.Helper()
+	statement := printedStatement.FindStringSubmatch(twgd.refusal("have the owner run", "validate", "--connect"))
+	if statement == nil {
+		twgd.Fatal("the refusal has no statement")
+	}
+	harness.Exec(twgd.T, dsn, statement[1])
+}
+
+// expectFlattenedEvents follows the comment of the conversion for a topic that has no change events.
+func expectFlattenedEvents(twgd successor, _ string) {
+	twgd.Helper()
+	const advice = "for flattened events, set decode.value.unwrap to connect, and remove truncates and the condition on _op if they are there"
+	if !strings.Contains(twgd.config(), advice) {
+		twgd.Fatal("the advice is not the one that this test follows")
+	}
+	twgd.edit("unwrap: debezium", "unwrap: connect")
+	for _, text := range []string{"truncates: ignore", " and _op is distinct from 't'"} {
+		if strings.Contains(twgd.config(), text) {
+			twgd.edit(text, "")
+		}
+	}
 }
 
 func TestDebeziumJDBCSinkIsContinued(t *testing.T) {
@@ -78,12 +114,35 @@ func TestDebeziumJDBCSinkIsContinued(t *testing.T) {
 
 			producer.Send(c.after...)
 			alone.awaitOffsets(producer.Count())
-			if c.remedy != "" {
-				harness.Exec(t, continuedDSN, c.remedy)
+			twgd := replaced.convert()
+			for _, follow := range c.remedies {
+				follow(twgd, continuedDSN)
 			}
-			replaced.takeOver()
-			compare(t, readPostgres(t, continuedDSN), readPostgres(t, aloneDSN), jdbcDifferences[name])
+			twgd.takeOver()
+			compare(t, readPostgres(t, continuedDSN), readPostgres(t, aloneDSN), nil)
 		})
+	}
+}
+
+// Without schema evolution, the connector fails on a field that has no column, so there is no table to compare with.
+func TestJDBCTableWithoutEvolutionGetsNoNewField(t *testing.T) {
+	t.Parallel()
+	needConnect(t)
+	dsn, producer := suite.Database(t), topicHalves{}.createTopic(t, "fixed")
+	harness.Exec(t, dsn, "CREATE TABLE fixed (id integer PRIMARY KEY, customername text, qty integer)")
+	producer.Send(orders.created(1, `"qty":1`))
+	replaced := startConnector(t, "jdbc-fixed", jdbcSettings(t, "fixed", dsn, upsertsAndDeletes+"schema.evolution=none"))
+	replaced.awaitOffsets(1)
+	replaced.stop()
+
+	const ssn = "078-05-1120"
+	producer.Send(orders.with(optional("ssn", text)).created(2, `"qty":2,"ssn":"`+ssn+`"`))
+	twgd := replaced.convert()
+	addMetadataColumns(twgd, dsn)
+	twgd.takeOver()
+	got := readPostgres(t, dsn)["fixed"]
+	if got.describe("qty") != "integer 1=1 2=2" || len(got.userTypes()) != 3 || strings.Contains(fmt.Sprint(got.Rows), ssn) {
+		t.Errorf("the table is %v", got)
 	}
 }
 

@@ -27,7 +27,7 @@ func TestUncommittedFilesAreRefusedUntilTheConnectorCommitsThem(t *testing.T) {
 		l.send(0, 1, 2)
 		l.awaitRows(l.table, 3)
 		twgd := l.convert()
-		l.refusal(twgd, "is still running", "validate", "--connect")
+		twgd.refusal("is still running", "validate", "--connect")
 		l.send(3, 4, 5)
 		l.stopBeforeTableCommit(3)
 		l.followRemedy(twgd, 3)
@@ -66,11 +66,7 @@ func startLoad(t *testing.T, name, controlTopic string) *interruptedLoad {
 		"iceberg.tables.auto-create-enabled": "true",
 		"iceberg.control.commit.timeout-ms":  "15000",
 	}))
-	l.await("a partition for each task", func() (string, bool) {
-		groups, err := l.admin.DescribeGroups(t.Context(), "connect-"+name)
-		group := groups["connect-"+name]
-		return fmt.Sprint(group.State, len(group.Members), err), group.State == "Stable" && len(group.Members) == 2
-	})
+	l.awaitTasks(2)
 	return l
 }
 
@@ -103,17 +99,6 @@ func (l *interruptedLoad) stopCompletely() {
 	})
 }
 
-// refusal runs a command that must fail with a text, and returns its output.
-func (l *interruptedLoad) refusal(twgd successor, text string, args ...string) string {
-	l.Helper()
-	code, stdout, stderr := twgd.run(args...)
-	if code == 0 || !strings.Contains(stdout+stderr, text) {
-		l.Fatalf("twgd %q exits with code %d, want a refusal with %q:\n%s%s", args, code, text, stdout, stderr)
-	}
-	l.Logf("twgd %q:\n%s%s", args, stdout, stderr)
-	return stdout + stderr
-}
-
 var resetCommand = regexp.MustCompile(`--group (\S+) --topic (\S+):(\d+) --reset-offsets --to-offset (\d+) --execute`)
 
 const readIDs = `print(json.dumps(sorted(catalog().load_table(sys.argv[1]).scan().to_arrow()["id"].to_pylist())))`
@@ -122,8 +107,8 @@ const readIDs = `print(json.dumps(sorted(catalog().load_table(sys.argv[1]).scan(
 func (l *interruptedLoad) followRemedy(twgd successor, missing int) {
 	l.Helper()
 	want := fmt.Sprintf("past %d rows that it has not committed to table %s", missing, l.table)
-	remedy := l.refusal(twgd, want, "validate", "--connect")
-	l.refusal(twgd, want, "run", "--once")
+	remedy := twgd.refusal(want, "validate", "--connect")
+	twgd.refusal(want, "run", "--once")
 
 	for _, command := range resetCommand.FindAllStringSubmatch(remedy, -1) {
 		partition, _ := strconv.ParseInt(command[3], 10, 32)

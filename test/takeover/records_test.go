@@ -114,6 +114,11 @@ var (
 	// grownOrders has new fields.
 	grownOrders = orders.with(optional("giftNote", text), optional("views", int64s), optional("paid", boolean))
 
+	// withDefaults has fields whose schemas have a default.
+	withDefaults = orders.with(optional("state", text+`,"default":"it's new"`), optional("level", int16s+`,"default":3`),
+		optional("fee", money+`,"default":"BNI="`), optional("since", debezium("time.Date", int32s)+`,"default":20454`),
+		optional("open", boolean+`,"default":true`))
+
 	debeziumTimes = row{required("id", int32s),
 		optional("day", debezium("time.Date", int32s)),
 		optional("time_ms", debezium("time.Time", int32s)),
@@ -184,3 +189,13 @@ func sameValues(r row, values ...string) (h topicHalves) {
 func newFields(r row, members string) topicHalves {
 	return topicHalves{before: []harness.Record{r[:1].created(1, "")}, after: []harness.Record{r.created(2, members)}}
 }
+
+// lostFields has records whose schemas lack fields of earlier records, on both sides of the takeover.
+var lostFields = func() topicHalves {
+	wide := grownOrders.with(required("rank", int32s+`,"default":5`), optional("state", text+`,"default":"new"`))
+	const values = `"customerName":"Ann","giftNote":"hi","views":3,"rank":1,"state":"paid"`
+	return topicHalves{
+		before: []harness.Record{wide.created(1, values), wide.created(2, values), wide.created(3, values), orders.updated(3, `"qty":3`)},
+		after: []harness.Record{wide.created(4, values), orders.updated(4, `"qty":4`), orders.updated(1, `"qty":1`), orders.created(5, `"qty":5`),
+			orders.deleted(2, ""), tombstone(2), orders.created(2, `"qty":2`), wide.created(6, values), wide.updated(6, `"rank":2`)}}
+}()
