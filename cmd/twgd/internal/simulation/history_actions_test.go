@@ -34,6 +34,7 @@ var (
 		{"add a backfill", 1, (*history).addBackfill},
 		{"repair", 2, (*history).repair},
 		{"rebuild", 1, (*history).rebuild},
+		{"set retain", 3, (*history).setRetain},
 	}
 )
 
@@ -91,9 +92,13 @@ func (h *history) load() {
 func (h *history) runToEnd() {
 	const mostRuns = 4
 	for range mostRuns {
+		began := time.Now()
 		erasureOpen, err := h.runOnce(h.newProcess("node"))
 		if err != nil {
 			h.fail(stuck, "a run without faults has failed: %v", err)
+		}
+		if h.retain > 0 {
+			h.expire(began, h.rawStarts())
 		}
 		if !erasureOpen {
 			return
@@ -234,7 +239,7 @@ func (h *history) repair() {
 	h.verify()
 	starts := h.rawStarts()
 	for _, a := range h.accounts {
-		if starts.has(a) && (a.lost || a.returned) {
+		if starts.has(a) && !a.mayExpire && (a.lost || a.returned) {
 			h.fail(stuck, "the repair has not corrected %v, which raw has", a)
 		}
 	}
@@ -250,4 +255,32 @@ func (h *history) rebuild() {
 	if code := h.twgd(line); code != exit.Done && code != exit.Audit {
 		h.fail(stuck, "the rebuild has exited with %d", code)
 	}
+}
+
+// setRetain gives a Delta table a retain that is shorter or longer than raw's.
+func (h *history) setRetain() {
+	if h.table.Format != delta || h.retain > 0 || h.damaged() { // the flag of this edit would also accept a loss
+		return
+	}
+	h.retain = []time.Duration{rawRetention / 2, rawRetention * 3 / 2}[h.IntN(2)]
+	h.note("the sink gets retain: %v", h.retain)
+	if interrupted := h.applyEdit(); interrupted { // once the period is stored, the deletion is left to the nodes
+		h.runToEnd()
+	}
+	h.expire(time.Now().Add(-time.Hour), h.rawStarts())
+}
+
+// applyEdit writes the configuration and applies it. A first attempt may be interrupted.
+func (h *history) applyEdit() (interrupted bool) {
+	const line = "apply --yes --allow-loss"
+	h.configure()
+	interrupted = h.oneIn(2)
+	if interrupted {
+		h.withFaults(func(p *process) { h.command(p, line) })
+		h.verify()
+	}
+	if code := h.twgd(line); code != exit.Done {
+		h.fail(refused, "the apply has exited with %d", code)
+	}
+	return interrupted
 }

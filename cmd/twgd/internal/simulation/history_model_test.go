@@ -22,8 +22,12 @@ type account struct {
 	// erased is set once such a request has found the record in raw, or its row in the table. Only then can twgd tell the
 	// absence of the row from a loss.
 	erased bool
-	// returned is set while a backup has brought back the row of a selected record.
+	// returned is set while a backup has brought back the row of a selected or expired record.
 	returned bool
+	// mayExpire is set once the record is older than the sink's retain.
+	mayExpire bool
+	// expired is set once that retain has deleted the row, or must have.
+	expired bool
 	// undecided is set if retention and a request have both reached a record without a row, in an unknown order.
 	undecided bool
 }
@@ -37,6 +41,8 @@ type rowModel struct {
 	accounts []*account // by id
 	logs     logs
 
+	// retain is that of the sink, or 0.
+	retain time.Duration
 	// interrupted is set once an erasure has been interrupted, so that it may know only the number of its rows.
 	interrupted bool
 	// restored is set once the table has been restored from a backup.
@@ -62,7 +68,12 @@ func (m *rowModel) observe(rows []row) *violation {
 			return &violation{doubled, fmt.Sprintf("%v has %d rows", a, counts[id])}
 		case a.present && a.selected && !a.returned:
 			return &violation{resurrected, fmt.Sprintf("%v has a row, although it was erased", a)}
-		case !a.present && !a.selected && !a.lost:
+		case a.present && a.expired && !a.returned:
+			return &violation{resurrected, fmt.Sprintf("%v has a row, although it has expired", a)}
+		case a.present || a.selected || a.lost:
+		case a.mayExpire:
+			a.expired = true
+		default:
 			return &violation{lost, fmt.Sprintf("%v has no row", a)}
 		}
 		a.lost = a.lost && !a.present
@@ -75,8 +86,8 @@ func (m *rowModel) observe(rows []row) *violation {
 func (m *rowModel) suffer(rows []row) {
 	for id, a := range m.accounts {
 		a.present = slices.ContainsFunc(rows, func(r row) bool { return r.id == id })
-		a.lost = !a.present && !a.erased
-		a.returned = a.present && a.selected
+		a.lost = !a.present && !a.erased && !a.expired
+		a.returned = a.present && (a.selected || a.expired)
 	}
 }
 
@@ -93,6 +104,26 @@ func (m *rowModel) erase(records []*account, before, after rawStarts) {
 		a.erased = a.erased || a.present || after.has(a)
 		a.undecided = !a.erased && (a.undecided || before.has(a))
 		a.lost = a.lost && !a.erased
+	}
+}
+
+// age notes the records that are older than the sink's retain.
+func (m *rowModel) age() {
+	for _, a := range m.accounts {
+		a.mayExpire = m.retain > 0 && time.Since(a.sent) >= m.retain
+	}
+}
+
+// expire notes the rows that a run must have deleted if it began at some time. The rows older than raw may all wait for
+// the newest of them.
+func (m *rowModel) expire(began time.Time, starts rawStarts) {
+	for _, a := range m.accounts {
+		newest := m.logs[a.partition][max(a.offset, starts[a.partition]-1)]
+		if began.Sub(newest.sent) > m.retain {
+			a.expired = true
+			a.lost = false
+			a.returned = false
+		}
 	}
 }
 
@@ -113,7 +144,7 @@ func (m *rowModel) expectAudit() (expectation, string) {
 	for _, a := range m.accounts {
 		switch {
 		case !a.lost && !a.returned:
-		case onlyCounted, a.undecided:
+		case onlyCounted, a.undecided, a.mayExpire:
 			expected, reason = mayFail, fmt.Sprintf("%v cannot be judged", a)
 		case a.lost:
 			return mustFail, fmt.Sprintf("the row of %v is lost", a)

@@ -129,6 +129,9 @@ func (h *history) configure() {
 	} else if h.table.Format == parquet {
 		options = ", rows: typed"
 	}
+	if h.retain > 0 {
+		options += fmt.Sprintf(", retain: %.0fh", h.retain.Hours())
+	}
 	text := fmt.Sprintf(`version: 2
 node: {id: job, data_dir: %q}
 streams:
@@ -223,6 +226,7 @@ func (h *history) ownRows() []row {
 
 // verify ends the run unless the table agrees with the model.
 func (h *history) verify() {
+	h.age()
 	if v := h.observe(h.ownRows()); v != nil {
 		h.fail(v.Kind, "%s", v.Text)
 	}
