@@ -35,6 +35,7 @@ var (
 		{"repair", 2, (*history).repair},
 		{"rebuild", 1, (*history).rebuild},
 		{"set retain", 3, (*history).setRetain},
+		{"mask", 2, (*history).maskAddresses},
 	}
 )
 
@@ -181,7 +182,7 @@ func (h *history) eraseSomeone() {
 	h.takeBackup()
 	a := h.drawRecord()
 	s := selection{person: a.Person}
-	if h.oneIn(3) {
+	if h.oneIn(3) && h.mask == noMask {
 		s = selection{email: a.Email}
 	}
 	h.requests = append(h.requests, s)
@@ -268,6 +269,17 @@ func (h *history) setRetain() {
 		h.runToEnd()
 	}
 	h.expire(time.Now().Add(-time.Hour), h.rawStarts())
+}
+
+// maskAddresses must reach all rows, including those that are older than raw, and change each of them once.
+func (h *history) maskAddresses() {
+	if h.mask != noMask || h.damaged() || len(h.backfills) > 0 { // the manual says that a mask cannot reach old rows then
+		return
+	}
+	h.mask = maskPending
+	h.applyEdit()
+	h.mask = maskApplied
+	h.backups = nil // they have the original values
 }
 
 // applyEdit writes the configuration and applies it. A first attempt may be interrupted.

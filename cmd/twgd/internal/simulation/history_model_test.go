@@ -3,6 +3,7 @@ package simulation
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -41,12 +42,32 @@ type rowModel struct {
 	accounts []*account // by id
 	logs     logs
 
+	// mask says whether the addresses are masked.
+	mask maskState
 	// retain is that of the sink, or 0.
 	retain time.Duration
 	// interrupted is set once an erasure has been interrupted, so that it may know only the number of its rows.
 	interrupted bool
 	// restored is set once the table has been restored from a backup.
 	restored bool
+}
+
+// maskState is the progress of the edit that masks the addresses.
+type maskState int
+
+const (
+	noMask maskState = iota
+	maskPending
+	maskApplied
+)
+
+// maskSQL gives another result if it is applied twice.
+const maskSQL = "'***' || split_part(email, '.', 2)"
+
+// allowsEmail reports whether the row of a record may have this address.
+func (m *rowModel) allowsEmail(a *account, email string) bool {
+	masked := "***" + strings.Split(a.Email, ".")[1]
+	return email == a.Email && m.mask != maskApplied || email == masked && m.mask != noMask
 }
 
 // observe compares the table's own rows with the model, and notes those that have come back or are gone again.
@@ -56,7 +77,7 @@ func (m *rowModel) observe(rows []row) *violation {
 		if r.id < 0 || r.id >= len(m.accounts) {
 			return &violation{wrongRow, fmt.Sprintf("the table has %+v, but no such record was sent", r)}
 		}
-		if a := m.accounts[r.id]; r.person != a.Person || r.email != a.Email || r.qty != fmt.Sprint(a.Qty) {
+		if a := m.accounts[r.id]; r.person != a.Person || !m.allowsEmail(a, r.email) || r.qty != fmt.Sprint(a.Qty) {
 			return &violation{wrongRow, fmt.Sprintf("the table has %+v, but the record is %+v", r, a.event)}
 		}
 		counts[r.id]++

@@ -54,7 +54,7 @@ type history struct {
 	*rand.Rand
 	rowModel
 	seed    uint64
-	derived bool // the table takes the rows of a query
+	derived bool // the table takes the rows of a query from the start
 	table   table
 
 	program *cli.Program
@@ -122,11 +122,20 @@ const rawRetention = 24 * time.Hour
 
 // configure writes and loads the configuration.
 func (h *history) configure() {
-	tables, from, options := "", "", ""
-	if h.derived {
-		tables = `tables: [{name: shaped, sql: "select id, person, email, qty from orders"}]`
+	var query, tables, from, options string
+	switch {
+	case h.mask != noMask && h.derived:
+		query = "select id, person, " + maskSQL + " as email, qty from orders"
+	case h.mask != noMask:
+		query = "select * replace (" + maskSQL + " as email) from orders"
+	case h.derived:
+		query = "select id, person, email, qty from orders"
+	}
+	if query != "" {
+		tables = fmt.Sprintf("tables: [{name: shaped, sql: %q}]", query)
 		from = "from: shaped, "
-	} else if h.table.Format == parquet {
+	}
+	if h.table.Format == parquet {
 		options = ", rows: typed"
 	}
 	if h.retain > 0 {
