@@ -85,24 +85,29 @@ func (s *Reader) previewExpiry(ctx context.Context, i int, raw map[record.Partit
 	return result
 }
 
-// expire stores the configured period of a sink, and deletes the rows that are older.
-func (a *executor) expire(ctx context.Context, k *change.Sink) (string, error) {
+// expire deletes the rows of a sink that are older than its configured period, and then stores that period. If it is
+// interrupted, the next plan therefore has the same step.
+func (a *executor) expire(ctx context.Context, k *change.Sink) (outcome string, _ error) {
 	if err := permit.Confirm(ctx, a.Config.Name); err != nil {
 		return "", err
 	}
-	if err := a.Config.Changes(a.Bucket).AcceptRetention(ctx, k.Name, k.Keeps); err != nil {
-		return "", err
-	}
 	defer a.opt.Nodes.SyncCounts(ctx)
-	if k.Expiring == nil {
-		return "the period is in effect", nil
+	outcome = "the period is in effect"
+	if k.Expiring != nil {
+		a.opt.Progress("deleting the expired rows of sink " + k.Name)
+		result, err := a.expireNow(ctx, &a.Config.Sinks[slices.Index(a.Config.sinkNames(), k.Name)])
+		outcome = plural.Count(result.Rows, "row") + " deleted"
+		if err != nil {
+			return outcome, err
+		}
+		if result.Postponed {
+			outcome = "the period is in effect; a node deletes the expired rows after the running rebuild"
+		}
 	}
-	a.opt.Progress("deleting the expired rows of sink " + k.Name)
-	result, err := a.expireNow(ctx, &a.Config.Sinks[slices.Index(a.Config.sinkNames(), k.Name)])
-	if result.Postponed {
-		return "the period is in effect; a node deletes the expired rows after the running rebuild", err
+	if err := permit.Confirm(ctx, a.Config.Name); err != nil {
+		return outcome, err
 	}
-	return plural.Count(result.Rows, "row") + " deleted", err
+	return outcome, a.Config.Changes(a.Bucket).AcceptRetention(ctx, k.Name, k.Keeps)
 }
 
 // expireNow runs one round for all partitions and tables of a sink.
@@ -125,5 +130,5 @@ func (a *executor) expireNow(ctx context.Context, c *SinkConfig) (_ expiry.Resul
 	if err != nil {
 		return expiry.Result{}, err
 	}
-	return worker.Round(ctx, raw)
+	return worker.RoundWith(ctx, worker.Retain, raw)
 }

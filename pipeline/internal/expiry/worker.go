@@ -88,13 +88,18 @@ type Result struct {
 // of the tables that this process keeps. It does nothing unless the period was accepted. A partition or table in which
 // nothing is due costs no request. An error does not stop the other partitions and tables.
 func (w *Worker) Round(ctx context.Context, owned map[record.Partition]record.Span) (Result, error) {
-	if w.searched == nil {
-		w.searched = map[record.Partition]lastSearch{}
-		w.deleted = map[string]lastDeletion{}
-	}
 	period, err := w.Floors.Period(ctx, w.Retain)
 	if period == 0 || err != nil {
 		return Result{}, err
+	}
+	return w.RoundWith(ctx, period, owned)
+}
+
+// RoundWith is Round for a period that the user has just accepted, and that is not stored yet.
+func (w *Worker) RoundWith(ctx context.Context, period time.Duration, owned map[record.Partition]record.Span) (Result, error) {
+	if w.searched == nil {
+		w.searched = map[record.Partition]lastSearch{}
+		w.deleted = map[string]lastDeletion{}
 	}
 	floors, err := w.Floors.Load(ctx)
 	if err != nil {

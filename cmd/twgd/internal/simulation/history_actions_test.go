@@ -265,9 +265,7 @@ func (h *history) setRetain() {
 	}
 	h.retain = []time.Duration{rawRetention / 2, rawRetention * 3 / 2}[h.IntN(2)]
 	h.note("the sink gets retain: %v", h.retain)
-	if interrupted := h.applyEdit(); interrupted { // once the period is stored, the deletion is left to the nodes
-		h.runToEnd()
-	}
+	h.applyEdit()
 	h.expire(time.Now().Add(-time.Hour), h.rawStarts())
 }
 
@@ -283,16 +281,14 @@ func (h *history) maskAddresses() {
 }
 
 // applyEdit writes the configuration and applies it. A first attempt may be interrupted.
-func (h *history) applyEdit() (interrupted bool) {
+func (h *history) applyEdit() {
 	const line = "apply --yes --allow-loss"
 	h.configure()
-	interrupted = h.oneIn(2)
-	if interrupted {
+	if h.oneIn(2) {
 		h.withFaults(func(p *process) { h.command(p, line) })
 		h.verify()
 	}
 	if code := h.twgd(line); code != exit.Done {
 		h.fail(refused, "the apply has exited with %d", code)
 	}
-	return interrupted
 }
