@@ -7,6 +7,7 @@
 package ability
 
 import (
+	"github.com/stream-arrow/twgd/internal/complete"
 	"github.com/stream-arrow/twgd/internal/removal"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -32,6 +33,8 @@ type Sink struct {
 	Preflighter   Preflighter
 	CommitSharer  CommitSharer
 	Historian     Historian
+	TimeStore     complete.Store
+	TimeCarrier   complete.Carrier
 
 	// Audit
 	RowReader      sinks.RowReader
@@ -92,6 +95,8 @@ func Of(sink any) (can Sink) {
 	can.IDOmitter, _ = sink.(IDOmitter)
 	can.Preflighter, _ = sink.(Preflighter)
 	can.Historian, _ = sink.(Historian)
+	can.TimeStore, _ = sink.(complete.Store)
+	can.TimeCarrier, _ = sink.(complete.Carrier)
 	can.RowReader, _ = sink.(sinks.RowReader)
 	can.ParallelReader, _ = sink.(sinks.ParallelReader)
 	can.Divider, _ = sink.(sinks.Divider)

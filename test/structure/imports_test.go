@@ -14,7 +14,7 @@ const libraries = "internal/** lease dedupset fsm/** backup cluster/** sources/*
 
 // rules says who may import what, directly or indirectly. The first matching rule applies, and tests are exempt.
 var rules = []struct{ packages, allowed string }{
-	{"internal/avrofile internal/refill internal/tablecopy internal/tabledef", "internal/record"},
+	{"internal/avrofile internal/complete internal/refill internal/tablecopy internal/tabledef", "internal/record"},
 	{"internal/events", "internal/termtext"},
 	{"internal/override", "internal/topicname"},
 	{"internal/filememo", "internal/binenc internal/record"},
