@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/stream-arrow/twgd/internal/complete"
 	"github.com/stream-arrow/twgd/sources"
 	"github.com/stream-arrow/twgd/sources/driver"
 	"github.com/stream-arrow/twgd/sources/postgres/internal/pgoutput"
@@ -94,7 +95,7 @@ func (t *tableState) pendingGap(c cursor) string {
 }
 
 // readMark returns the newest mark, or nil if there is none.
-func readMark(ctx context.Context, store sources.Store) (*mark, error) {
+func readMark(ctx context.Context, store complete.State) (*mark, error) {
 	for {
 		names, err := store.List(ctx, markFolder)
 		if err != nil || len(names) == 0 {

@@ -121,6 +121,16 @@ func (db *DB) Position(ctx context.Context) (pgoutput.LSN, error) {
 	return row.LSN, nil
 }
 
+// Written returns the end of the log that the server has written. Unlike Position, it causes no write. An asynchronous
+// commit may be visible for a moment before it is included.
+func (db *DB) Written(ctx context.Context) (pgoutput.LSN, error) {
+	row, err := first[struct{ LSN pgoutput.LSN }](ctx, db, `SELECT pg_current_wal_lsn() AS lsn`)
+	if err != nil {
+		return 0, err
+	}
+	return row.LSN, nil
+}
+
 // Slot is a replication slot.
 type Slot struct {
 	Usable    bool // it is a permanent pgoutput slot of this database
