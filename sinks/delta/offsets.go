@@ -241,7 +241,11 @@ func (s *Sink) Coverage(ctx context.Context, p record.Partition) (set record.Spa
 // the turn.
 func (t *table) currentOffsets(ctx context.Context) (offsets, error) {
 	if t.seen != nil {
-		if same, err := t.log.ParkedIsCurrent(ctx); same || err != nil {
+		same, err := t.log.ParkedIsCurrent(ctx)
+		if same {
+			t.report(ctx, t.seen)
+		}
+		if same || err != nil {
 			return t.seen, err
 		}
 	}

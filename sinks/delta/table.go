@@ -15,6 +15,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/stream-arrow/twgd/internal/complete"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/definition"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
@@ -41,9 +42,10 @@ type table struct {
 	log      txlog.Log
 	restored restoredOffsets
 	asked    round
-	seen     offsets // of the state of log, also while that is parked; nil if they are unknown
-	trimmed  int64   // the version at which expired tombstones were last dropped without a checkpoint
-	examined int64   // the version at which maintenance was last started
+	seen     offsets   // of the state of log, also while that is parked; nil if they are unknown
+	seenTime time.Time // through which that state is complete
+	trimmed  int64     // the version at which expired tombstones were last dropped without a checkpoint
+	examined int64     // the version at which maintenance was last started
 
 	files    fileCache
 	vacuumed time.Time // used only by the maintenance
@@ -151,6 +153,7 @@ func (t *table) see(ctx context.Context) (v *view, err error) {
 	v, t.asked = &view{table: t, state: t.log.State}, round{}
 	if v.state.Version < 0 {
 		t.known.Store(nil)
+		t.report(ctx, nil)
 		return v, nil
 	}
 	if v.offsets, err = t.offsetsOf(ctx, v.state); err != nil {
@@ -164,7 +167,8 @@ func (t *table) see(ctx context.Context) (v *view, err error) {
 		return nil, blocked("%v", err)
 	}
 	t.known.Store(v.description)
-	t.seen = v.offsets
+	t.seen, t.seenTime = v.offsets, v.storedTime()
+	t.report(ctx, v.offsets)
 	return v, nil
 }
 
@@ -190,7 +194,8 @@ type change struct {
 	upload     *upload // whose files are added
 	rearranges bool    // the rows stay the same
 	remove     []*txlog.Add
-	vectors    *upload // for this attempt only: files that are added with a new deletion vector
+	vectors    *upload      // for this attempt only: files that are added with a new deletion vector
+	heartbeat  complete.Cut // whose time is stored, instead of the one that the sink's watcher has
 
 	committed bool // set by transact
 }
@@ -233,7 +238,7 @@ func (t *table) transact(ctx context.Context, next func(*view) (*change, error))
 
 func (v *view) commit(ctx context.Context, c *change) error {
 	defer c.vectors.abandon()
-	actions, err := v.actions(c, time.Now())
+	actions, err := v.actions(c, v.nextTimes(ctx, c), time.Now())
 	if err != nil {
 		return err
 	}
@@ -256,8 +261,8 @@ const neverExpires int64 = 253_402_300_799_999
 const engine = "twgd"
 
 // actions returns the entry of the next version.
-func (v *view) actions(c *change, now time.Time) ([]txlog.Action, error) {
-	info := &txlog.Info{Timestamp: now.UnixMilli(), Operation: c.operation, Parameters: map[string]json.RawMessage{}, Engine: engine, ID: uuid.NewString(),
+func (v *view) actions(c *change, parameters map[string]json.RawMessage, now time.Time) ([]txlog.Action, error) {
+	info := &txlog.Info{Timestamp: now.UnixMilli(), Operation: c.operation, Parameters: parameters, Engine: engine, ID: uuid.NewString(),
 		BlindAppend: len(c.remove) == 0}
 	actions, d := []txlog.Action{{Info: info}}, c.definition
 	if d == nil {

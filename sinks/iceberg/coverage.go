@@ -209,7 +209,7 @@ func (v *view) twinFinder() func(context.Context, record.Partition, record.Span)
 
 // sweep lets one request to the catalog serve a lane that asks about all of its partitions in turn.
 type sweep struct {
-	coverage coverage.Coverage
+	coverage spans
 	key      string
 	commits  int64
 	expires  time.Time
@@ -230,19 +230,17 @@ func (t *table) covered(ctx context.Context, p record.Partition) (none record.Sp
 	if s != nil && s.key == key && s.commits == t.commits && time.Now().Before(s.expires) && !s.asked[p] {
 		s.asked[p] = true
 		t.mu.Unlock()
-		return s.coverage.Spans[p].Clone(), nil
+		return s.coverage[p].Clone(), nil
 	}
 	s = &sweep{key: key, commits: t.commits, asked: map[record.Partition]bool{p: true}}
 	t.mu.Unlock()
-	v, err := t.load(ctx)
-	if err == nil {
-		s.coverage, err = v.coverage(ctx, key, t.sink.config.LostCoverage)
-	}
-	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+	version, err := t.Completeness(ctx)
+	if err != nil {
 		return none, err
 	}
+	s.coverage = version.Coverage
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s.expires, t.sweep = time.Now().Add(sweepAge), s
-	return s.coverage.Spans[p].Clone(), nil
+	return s.coverage[p].Clone(), nil
 }

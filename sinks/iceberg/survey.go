@@ -324,7 +324,9 @@ func (t *table) repair(ctx context.Context, next func(*survey, *upload, snapshot
 		if err != nil {
 			return nil, err
 		}
-		change, err := next(now, u, snapshots.Edit{Operation: "overwrite", Drop: slices.Clone(now.unreadable), Summary: map[string]string{repairedKey: mark}})
+		summary := v.withdrawnTimes()
+		summary[repairedKey] = mark
+		change, err := next(now, u, snapshots.Edit{Operation: "overwrite", Drop: slices.Clone(now.unreadable), Summary: summary})
 		if err != nil {
 			return nil, err
 		}

@@ -199,6 +199,7 @@ func (t *table) transact(ctx context.Context, load func(context.Context) (*view,
 	defer func() { err = lakehouse.AfterConflicts(ctx, conflicts, err) }()
 	last := errors.New("the catalog accepts changes without applying them")
 	for step := 0; err == nil; step++ {
+		v.reportIfCheap(ctx)
 		var change *catalog.Change
 		if change, err = next(v); err != nil {
 			return err

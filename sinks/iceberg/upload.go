@@ -97,6 +97,7 @@ func (u *upload) propose(ctx context.Context, v *view, edit snapshots.Edit, stat
 // proposeIn is propose for a change that has other updates. v must have its schema and partition specs.
 func (u *upload) proposeIn(ctx context.Context, change *catalog.Change, v *view, edit snapshots.Edit, stated statement) (_ *catalog.Change, err error) {
 	summary := v.inheritedCoverage()
+	maps.Copy(summary, v.nextTimes(stated))
 	maps.Copy(summary, edit.Summary)
 	edit.Add, edit.Merge, edit.Summary = slices.Concat(u.files, edit.Add), v.sink.config.MergeManifests, summary
 	var property string

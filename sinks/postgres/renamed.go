@@ -24,8 +24,17 @@ func editState(ctx context.Context, ss *session, schema string, edit func(state 
 			return err
 		}
 	}
-	state := name{schema, claimsTable}
-	usable, err := ss.useOptional(ctx, state, claimsColumns, false)
+	for _, table := range []string{claimsTable, completeTable} {
+		if err := editOptional(ctx, ss, name{schema, table}, edit); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// editOptional runs a statement on one of twgd's own tables, if that exists and the user may change it.
+func editOptional(ctx context.Context, ss *session, state name, edit func(state string) statement) error {
+	usable, err := ss.useOptional(ctx, state, "", false)
 	if usable {
 		_, err = ss.scan(ctx, edit(state.sql()))
 	}

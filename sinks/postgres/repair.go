@@ -480,6 +480,11 @@ func (d *diagnosis) mend(ctx context.Context) error {
 		if _, err := ss.dropStages(ctx, t.name, ""); err != nil {
 			return err
 		}
+		if d.missing {
+			if err := ss.withdrawTimes(ctx, t.name); err != nil {
+				return err
+			}
+		}
 		return ss.exec(ctx, script+"COMMIT")
 	})
 	if err != nil {

@@ -245,6 +245,9 @@ func (w *swap) moveState(ctx context.Context, ss *session) error {
 		_, err = ss.scan(ctx, steps[i])
 	}
 	if err == nil {
+		err = ss.withdrawTimes(ctx, t.name)
+	}
+	if err == nil {
 		_, err = ss.dropStages(ctx, t.name, "")
 	}
 	return err

@@ -17,6 +17,7 @@ type Holder struct {
 	Ours      bool   // it is this process
 	Claiming  bool   // the takeover is not complete
 	Older     bool   // its release is 0.4.0 or earlier
+	MarksGaps bool   // its release is 0.6.0 or later, so it stores a marker before it records a loss
 
 	share share
 }
@@ -39,6 +40,7 @@ func (s *Store) Holders() (all []Holder, entry int64) {
 		sh := o.holder()
 		h := Holder{Partition: p, Node: nodeOf(sh.Log), Entry: int64(sh.Term), Ours: sh.Log == m.log.name, Claiming: o.Claim != nil, share: sh}
 		h.Older = !strings.HasSuffix(sh.Log, formatSuffix)
+		h.MarksGaps = strings.HasSuffix(sh.Log, marksGapsSuffix)
 		if n := len(o.Logs); h.Claiming {
 			h.Former = nodeOf(o.Logs[n-1].Log)
 		} else if n > 1 {
@@ -51,6 +53,9 @@ func (s *Store) Holders() (all []Holder, entry int64) {
 
 // formatSuffix ends the name of a log from storage format 6 on, whose nodes follow the control log.
 const formatSuffix = "-6"
+
+// marksGapsSuffix ends the name of a log from storage format 7 on. It includes formatSuffix, which release 0.5.0 looks for.
+const marksGapsSuffix = "-7" + formatSuffix
 
 // nodeOf returns the node.id in the name of a log.
 func nodeOf(log string) string { return log[:max(strings.LastIndex(log, "~"), 0)] }

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/complete"
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/objstore"
@@ -109,6 +110,7 @@ type Store interface {
 	ability.Examiner
 	ability.ParallelFiles
 	ability.IDOmitter
+	complete.Store
 	sinks.RowReader
 	sinks.ParallelReader
 	sinks.Inventory

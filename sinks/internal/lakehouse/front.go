@@ -10,6 +10,7 @@ import (
 	"errors"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/complete"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -22,6 +23,8 @@ type Sink interface {
 	ability.Repairer
 	ability.Replacer
 	ability.RowExpirer
+	complete.Carrier
+	complete.Store
 	sinks.Sink
 	sinks.BulkEraser
 	sinks.BulkRewriter

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/stream-arrow/twgd/internal/committer"
+	"github.com/stream-arrow/twgd/internal/complete"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/keyed"
@@ -24,6 +25,8 @@ type Shared struct {
 	Upkeep  *tablesink.Upkeep
 	Indexes tablesink.IndexCache
 	Commits *committer.Group // nil unless the sink belongs to a running stream
+	// Times follows through what time the tables are complete. It is nil unless the sink belongs to a running stream.
+	Times complete.Watcher
 	// Twin returns another sink with the same options and connections. Only its Shared is closed. The sink sets it.
 	Twin func() (sinks.Sink, *Shared)
 

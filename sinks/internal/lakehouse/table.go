@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/stream-arrow/twgd/internal/committer"
+	"github.com/stream-arrow/twgd/internal/complete"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
@@ -24,6 +25,9 @@ type Table interface {
 	MaintainLatest(context.Context) error
 	// CommitOffers implements committer.Tables.Commit. It never creates or alters the table, and deletes no data file.
 	CommitOffers(context.Context, []*committer.Pending) error
+	// Completeness implements complete.Store.ReadCompleteness, and Heartbeat its StoreCompleteness.
+	Completeness(context.Context) (complete.Version, error)
+	Heartbeat(context.Context, complete.Cut) error
 	// Current reads the current version. It returns nil if the table does not exist.
 	Current(context.Context) (Version, error)
 	// TryFit is a tablesink.TryFit for the version last seen, or else for the table that the sink would create.

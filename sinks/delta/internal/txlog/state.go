@@ -2,11 +2,14 @@ package txlog
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/stream-arrow/twgd/internal/complete"
 )
 
 // State is one version of a table. Its maps change with the next version, but their values, Protocol and Metadata do not.
@@ -20,6 +23,9 @@ type State struct {
 	Tombstones map[FileID]*Remove
 	InCommit   int64 // the in-commit timestamp of this version, or 0
 	Restored   int64 // the latest version that is known to be a RESTORE, or 0
+	// Times has the operation parameters with complete.Prefix, from the latest entry that is known to have any. It is nil
+	// if a RESTORE follows that entry. The map is replaced and never changed.
+	Times map[string]string
 }
 
 // FileID identifies a data file with one deletion vector.
@@ -103,10 +109,25 @@ func (s *State) note(version int64, actions []Action) {
 	info := infoOf(actions)
 	if info.Operation == "RESTORE" {
 		s.Restored = max(s.Restored, version)
+		s.Times = nil
+	} else if times := info.times(); len(times) > 0 {
+		s.Times = times
 	}
 	if version == s.Version {
 		s.InCommit = *cmp.Or(info.InCommit, new(int64))
 	}
+}
+
+// times returns the parameters that say through what time the table is complete.
+func (i *Info) times() map[string]string {
+	times := map[string]string{}
+	for key, value := range i.Parameters {
+		var text string
+		if strings.HasPrefix(key, complete.Prefix) && json.Unmarshal(value, &text) == nil {
+			times[key] = text
+		}
+	}
+	return times
 }
 
 func infoOf(actions []Action) *Info {
