@@ -98,6 +98,7 @@ type SinkConfig struct {
 	Durable   bool            `yaml:"durable" default:"true" doc:"If false, commits do not wait until the destination has made them durable. Requires raw, which refills what a crash loses."`
 
 	ExpectRowsFor config.Duration `yaml:"expect_rows_for" default:"0s" example:"#30d" doc:"Set it if you delete old rows: audits and repairs skip the records that raw stored longer ago. 0s expects all rows."`
+	Heartbeat     config.Duration `yaml:"heartbeat" default:"0s" max:"1d" example:"#1h" doc:"How often an idle table stores the time through which it is complete. In Iceberg and Delta, that is an empty commit. With 0s, only new rows advance the stored time."`
 
 	config.Choice[sinks.Config] `choice:"sink"`
 

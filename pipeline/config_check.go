@@ -217,6 +217,7 @@ func (s *Config) checkLatest(d *config.File, path string) {
 			d.Problem(fmt.Sprintf("%s.sinks[%d].expect_rows_for", path, i), config.Problem{
 				Text: "needs a raw store, and a sink without keep: latest, whose rows can depend on records of any age; remove it"})
 		}
+		s.checkHeartbeat(d, fmt.Sprintf("%s.sinks[%d].heartbeat", path, i), &k)
 		if ability.RowRetention(k.Options) > 0 && (sinks.KeepsLatest(k.Options) || s.Sole()) {
 			d.Problem(fmt.Sprintf("%s.sinks[%d].%s.retain", path, i, k.Kind), config.Problem{
 				Text: "needs a raw store, and a sink without keep: latest, whose rows can depend on records of any age; remove it"})

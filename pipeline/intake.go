@@ -55,6 +55,8 @@ type IntakeOptions struct {
 
 	// Fenced, if not nil, is called when another process has taken a partition over in raw. It must not block.
 	Fenced func(record.Partition)
+
+	beforeGap func(context.Context, record.Partition, record.Span) error // see intake.Options
 }
 
 // Flush limits an open segment, which is stored when it reaches the first of them. 0 means no limit
@@ -125,7 +127,7 @@ func NewIntake(opt IntakeOptions) *Intake {
 		Stream: opt.Stream, Source: opt.Source, Raw: opt.Raw, Lanes: opt.Lanes, Flush: intake.Flush(opt.Flush), Budget: opt.Budget,
 		Commit: opt.Commit, Release: opt.Release, Grace: opt.Grace, Writers: opt.Writers, Together: opt.Together, Shared: opt.Shared, Prompt: opt.Prompt,
 		Duplicates: (*intake.DuplicateCheck)(opt.Duplicates), Schemas: opt.Schemas, Gate: opt.Gate, Started: opt.Started, HandOver: opt.HandOver, Fenced: opt.Fenced,
-		Metrics: opt.Metrics.ofLoop(), Traces: opt.Traces, Log: opt.Log,
+		BeforeGap: opt.beforeGap, Metrics: opt.Metrics.ofLoop(), Traces: opt.Traces, Log: opt.Log,
 	})}
 }
 

@@ -134,6 +134,8 @@ type SinkStatus struct {
 	Audit   *AuditStatus   `json:"audit,omitempty"`   // nil if audits are off and none was run
 	Tables  *SinkTables    `json:"tables,omitempty"`  // nil unless the sink has a table for each topic, and fills some
 
+	Completeness // the earliest of its tables
+
 	*SinkGaps // nil in the status of a node of a release without these fields
 }
 
@@ -341,6 +343,7 @@ func (s *Stream) addSinks(st *Status, o *openStream) {
 		}
 		st.Sinks[i].Rejecting = o.rejects.recent.of(l.Name(), time.Now())
 		st.Sinks[i].Warnings = slices.Concat(st.Sinks[i].Warnings, o.expiries[i].warnings())
+		s.addCompleteness(&st.Sinks[i], o, i)
 		st.Sinks[i].Merged = l.Totals().Merged
 		st.Sinks[i].SinkGaps = s.sinkGaps(o, i, st)
 		st.Sinks[i].Audit = s.auditStatus(o, l.Name())

@@ -65,6 +65,7 @@ func (m *Merger) Merge(now time.Time, all []NodeStatus, alone bool) Status {
 	for i := range out.Sinks {
 		out.Sinks[i].doubtIfUnfed(all)
 		out.Sinks[i].Tables = mergeTables(out.Sinks[i].id(), all)
+		out.Sinks[i].summarizeTables()
 	}
 	read := map[partitionName]bool{}
 	for _, p := range out.Partitions {
@@ -172,6 +173,7 @@ func (st *Status) joinSink(k *SinkStatus, n *NodeStatus) {
 	to.Rejecting = to.Rejecting.plus(k.Rejecting)
 	to.Misfits = mergeMisfits(to.Misfits, k.Misfits)
 	to.Audit = mergeAudits(to.Audit, k.Audit)
+	to.Completeness = to.latest(k.Completeness)
 	if n.Recovers {
 		return
 	}

@@ -119,6 +119,7 @@ func (g *Gauges) collect(s *Stream, to chan<- prometheus.Metric) {
 		}
 	}
 	o.rejects.collect(send)
+	o.collectCompleteness(send)
 	s.collectFlow(o, send)
 	s.collectAudits(o, send)
 	collectTables(o.tables.status(), send)

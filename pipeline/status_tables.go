@@ -32,6 +32,10 @@ type SinkTable struct {
 	// LastCommit is the number of seconds since the last commit. It is nil if no node has committed to the table since it
 	// started to fill it, which says nothing about earlier commits.
 	LastCommit *float64 `json:"last_commit_s"`
+
+	Completeness
+	// Topics has the topics whose records the table gets. Only the node that reports its Completeness lists them.
+	Topics []string `json:"topics,omitempty"`
 }
 
 // worstTables is the number of a sink's tables that a status lists by default.
@@ -132,6 +136,8 @@ func (t SinkTable) plus(other SinkTable) SinkTable {
 	} else if other.State == t.State {
 		t.For = longer(t.For, other.For)
 	}
+	t.Completeness = t.latest(other.Completeness)
+	t.Topics = union(t.Topics, other.Topics)
 	t.Behind = add(t.Behind, other.Behind)
 	t.Delay = longer(t.Delay, other.Delay)
 	if t.Behind == Unknown {
@@ -199,6 +205,7 @@ func (st *Status) doubtTables(o *openStream, all []NodeStatus) {
 		}
 		if reasons := st.unreportedTopics(k.id(), all); len(reasons) > 0 {
 			k.Tables = k.Tables.withUnreported(reasons, o.tableNamer(k.id()))
+			k.summarizeTables()
 		}
 	}
 }

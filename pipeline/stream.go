@@ -198,6 +198,10 @@ func (s *Stream) move(ctx context.Context, o *openStream) error {
 	if o.schemas != nil {
 		guard.Go(ctx, &running, func() { o.schemas.Run(beside) })
 	}
+	if s.opt.Once {
+		o.times.Begin(ctx)
+	}
+	guard.Go(ctx, &running, func() { o.times.Run(recovering) })
 	stopped := make(chan time.Time, 1)
 	context.AfterFunc(recovering, func() { stopped <- time.Now() })
 	err := o.intake.Run(ctx)
@@ -231,6 +235,7 @@ func (s *Stream) flush(ctx context.Context, o *openStream, spare time.Duration) 
 	if !s.opt.Once {
 		return
 	}
+	o.times.Finish(ctx)
 	if err := o.raw.Retire(ctx); err != nil {
 		s.log.Warn("the end of this run was not recorded, so raw keeps a few small objects that fence it", "error", err)
 	}

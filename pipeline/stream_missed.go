@@ -5,13 +5,15 @@ import (
 	"sync"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/internal/gaps"
 	"github.com/stream-arrow/twgd/pipeline/internal/missed"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
 // recordsMissed returns the lane.Options.Missed of a sink.
 func (s *Stream) recordsMissed(o *openStream, c *SinkConfig) func(context.Context, record.Partition, record.SpanSet, int64) error {
-	if !sinks.KeepsLatest(c.Options) || s.cfg.Sole() {
+	replica := sinks.KeepsLatest(c.Options)
+	if s.cfg.Sole() || !replica && s.cfg.whyNoTime(c) != "" {
 		return nil
 	}
 	var handled sync.Map // of record.SpanSet, by partition
@@ -19,6 +21,13 @@ func (s *Stream) recordsMissed(o *openStream, c *SinkConfig) func(context.Contex
 		offsets := missed.Offsets(covered, firstInRaw)
 		known, ok := handled.Load(p)
 		if offsets.Len() == 0 || ok && offsets.Difference(known.(record.SpanSet)).Len() == 0 {
+			return nil
+		}
+		if err := o.gaps.MarkNew(ctx, gaps.OfAll(p, offsets, c.Name)); err != nil {
+			return err
+		}
+		if !replica { // audits count its old rows
+			handled.Store(p, offsets)
 			return nil
 		}
 		logged, err := missed.Log(ctx, o.rejects.index, o.rejects.writer, c.Name, p, offsets)

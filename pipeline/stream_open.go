@@ -18,7 +18,9 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/adoption"
 	"github.com/stream-arrow/twgd/pipeline/internal/apply"
+	"github.com/stream-arrow/twgd/pipeline/internal/completeness"
 	"github.com/stream-arrow/twgd/pipeline/internal/diagnosis"
+	"github.com/stream-arrow/twgd/pipeline/internal/gaps"
 	"github.com/stream-arrow/twgd/pipeline/internal/misfits"
 	"github.com/stream-arrow/twgd/pipeline/internal/oldformat"
 	"github.com/stream-arrow/twgd/pipeline/internal/pause"
@@ -65,6 +67,10 @@ type openStream struct {
 	resting atomic.Bool // this node does not scan, because the reporter finds no backlog
 
 	pending atomic.Pointer[[]string] // see Status.Pending
+
+	gaps  *gaps.Store           // nil if the stream cannot tell through what time its tables are complete
+	times *completeness.Tracker // nil if no sink has such a time
+	timed []*completeness.Sink  // in the order of sinks; nil for one without such a time
 
 	forgetter *forget.Worker
 	expiries  []*rowExpiry     // in the order of sinks; nil for a sink whose rows do not expire
@@ -168,6 +174,7 @@ func (s *Stream) tryOpen(ctx context.Context) (_ *openStream, err error) {
 		}
 	}
 	o.replicas.catalog = s.cfg.definitions(o.bucket)
+	o.gaps = s.cfg.gapStore(o.bucket)
 	if err := s.openRaw(ctx, o, exclusive); err != nil {
 		return nil, err
 	}
@@ -211,10 +218,12 @@ func (s *Stream) tryOpen(ctx context.Context) (_ *openStream, err error) {
 		Stream: s.cfg.Name, Source: o.source, Raw: records, Lanes: o.lanes, Duplicates: o.dedup.check(o.rejects), Schemas: o.schemas,
 		Flush: s.cfg.flush(), Shared: o.shared, Together: !exclusive && o.relay == nil, HandOver: o.handOver(), Fenced: o.owners.Fenced, Started: s.started(o), Gate: o.gate(), Prompt: s.cfg.perRecord(),
 		Budget: int64(s.cfg.Budget), Grace: max(s.opt.Grace-flushTime, s.opt.Grace/2), Metrics: s.opt.Metrics, Traces: s.opt.Traces, Log: s.log,
+		beforeGap: o.beforeGap,
 	})
 	s.openRecovery(o, exclusive)
 	o.forgetter = s.forgetter(o)
 	o.expiries = s.rowExpiries(o)
+	o.times = s.timeTracker(o)
 	o.audits = s.auditWorker(o)
 	return o, nil
 }
@@ -263,6 +272,7 @@ func (s *Stream) openRaw(ctx context.Context, o *openStream, exclusive bool) (er
 }
 
 func (o *openStream) close() (err error) {
+	o.times.Close()
 	for _, s := range o.sinks {
 		err = errors.Join(err, s.Close())
 	}

@@ -28,10 +28,11 @@ func (s *Stream) describeSource(o *openStream) sources.Description {
 func (s *Stream) newRestoreGuard(o *openStream, exclusive bool) *restore.Guard {
 	return restore.New(restore.Options{
 		Stream: s.cfg.Name, Raw: o.raw, Bucket: o.bucket, Exclusive: exclusive, Source: s.describeSource(o), Log: s.log,
-		Owned:    o.owned,
-		Assigned: func(ctx context.Context) map[record.Partition]record.Span { return o.intake.Assigned(ctx) },
-		Cursor:   func(ctx context.Context, p record.Partition) (string, error) { return intake.Cursor(ctx, o.raw, p) },
-		Gap:      func(p record.Partition, lost record.Span) { o.intake.loop.ReportGap(p, lost, restore.Reason) },
+		Owned:     o.owned,
+		Assigned:  func(ctx context.Context) map[record.Partition]record.Span { return o.intake.Assigned(ctx) },
+		Cursor:    func(ctx context.Context, p record.Partition) (string, error) { return intake.Cursor(ctx, o.raw, p) },
+		BeforeGap: o.beforeGap,
+		Gap:       func(p record.Partition, lost record.Span) { o.intake.loop.ReportGap(p, lost, restore.Reason) },
 		Reassign: func(p record.Partition) {
 			if o.source != nil {
 				o.source.Seek(p, 0)

@@ -97,6 +97,8 @@ func (s *Stream) skip(ctx context.Context, o *openStream, p record.Partition, he
 	reason := "operator: " + sources.Cause(held)
 	if r.SkipTo == head.Next {
 		o.intake.loop.Accept(ctx, p, head.Next)
+	} else if err := o.beforeGap(ctx, p, record.Span{From: head.Next, To: r.SkipTo}); err != nil {
+		return out, err
 	} else if _, err := o.records().Skip(ctx, p, r.SkipTo, reason); err != nil {
 		return out, err
 	}

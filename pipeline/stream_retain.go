@@ -14,6 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/guard"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/internal/gaps"
 	"github.com/stream-arrow/twgd/pipeline/internal/retention"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/sinks/raw"
@@ -248,6 +249,11 @@ func (s *Stream) giveUp(ctx context.Context, o *openStream, p record.Partition, 
 		}
 		for _, span := range lost {
 			entries = append(entries, rejects.Entry{Partition: p, Span: span, Sink: l.Name(), Reason: rejects.Expired, At: time.Now()})
+		}
+	}
+	for _, e := range entries {
+		if err := o.gaps.Mark(ctx, gaps.Of(p, e.Span, e.Sink)); err != nil {
+			return false, err
 		}
 	}
 	if err := o.rejects.writer.Append(ctx, entries); err != nil {

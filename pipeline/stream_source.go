@@ -69,6 +69,9 @@ func (s *Stream) firstStart(o *openStream) func(context.Context, string, map[rec
 		if err := s.admitStart(ctx, o, starts); err != nil {
 			return nil, err
 		}
+		if err := o.beginGaps(ctx); err != nil {
+			return nil, err
+		}
 		stored, err := r.Found(ctx, cluster, starts)
 		if err == nil && record.SourceKind(cluster) == "kafka" {
 			for _, topic := range mirror.Recreated(ctx, r, starts, stored) {

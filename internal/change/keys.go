@@ -49,7 +49,7 @@ var reaches = map[Section]map[Reach]string{
 		SourceTables: "publication tables exclude_tables exclude_columns include_columns numeric text_columns",
 	},
 	OfSink: {
-		NoRows: `deadline queue durable expect_rows_for dsn password_file brokers url admin_url listener_name endpoint workspace
+		NoRows: `deadline queue durable expect_rows_for heartbeat dsn password_file brokers url admin_url listener_name endpoint workspace
 			token token_file oauth2 tls sasl ca_file client_id client_secret shared create location format_version glue
 			roll batch compression compact vacuum snapshots merge_manifests lost_coverage confirm topic_settings coverage_topic transactional_prefix
 			max_connections max_message max_request max_topics`,

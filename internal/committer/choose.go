@@ -49,6 +49,18 @@ func writersOf(owners map[record.Partition]string, tableOf func(topic string) st
 	return tables
 }
 
+// Keepers returns the node that looks after each table, which is its committer while that answers. Tables whose writers
+// are all gone are left out.
+func Keepers(owners map[record.Partition]string, tableOf func(topic string) string, gone func(node string) bool) map[string]string {
+	keepers := map[string]string{}
+	for table, writers := range writersOf(owners, tableOf) {
+		if i := slices.IndexFunc(writers, func(w writer) bool { return !gone(w.node) }); i >= 0 {
+			keepers[table] = writers[i].node
+		}
+	}
+	return keepers
+}
+
 const (
 	// ownersAge is how long the writers are used without looking at the owner table.
 	ownersAge = time.Second

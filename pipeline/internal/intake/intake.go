@@ -55,6 +55,8 @@ type Options struct {
 	Started    func(ctx context.Context, p record.Partition, next int64) error
 	HandOver   func(context.Context, []record.Partition)
 	Fenced     func(record.Partition)
+	// BeforeGap, if not nil, must succeed before a gap is stored.
+	BeforeGap func(context.Context, record.Partition, record.Span) error
 
 	Metrics *Metrics
 	Traces  *tracing.Tracer

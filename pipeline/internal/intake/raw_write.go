@@ -47,17 +47,33 @@ func (c *ingest) writeSegment(ctx context.Context, p *partition) {
 	c.tasks.begin("storing "+p.id.String(), func() {
 		defer close(returned) // after the report, so that the outcomes of a partition arrive in order
 		begin := time.Now()
-		if w.follows {
+		w.err = c.announceGap(ctx, w)
+		switch {
+		case w.err != nil && w.follows:
+			<-previous
+		case w.err != nil:
+		case w.follows:
 			w.stored, w.err = c.overlap.AppendAfter(ctx, p.id, w.batches, previous)
-		} else if w.err = c.slots.take(ctx); w.err == nil {
-			begin = time.Now()
-			w.stored, w.err = c.opt.Raw.Append(ctx, p.id, w.batches)
-			<-c.slots
+		default:
+			w.err = c.slots.take(ctx)
+			if w.err == nil {
+				begin = time.Now()
+				w.stored, w.err = c.opt.Raw.Append(ctx, p.id, w.batches)
+				<-c.slots
+			}
 		}
 		w.at = time.Now()
 		w.took = w.at.Sub(begin)
 		c.report(w)
 	})
+}
+
+// announceGap calls Options.BeforeGap if a commit is a gap, which always comes alone.
+func (c *ingest) announceGap(ctx context.Context, w written) error {
+	if b := w.batches[0]; b.Gap != "" && c.opt.BeforeGap != nil {
+		return c.opt.BeforeGap(ctx, w.part.id, b.Span())
+	}
+	return nil
 }
 
 // exact reports whether raw has stored the batches of the commit, and nothing after them.

@@ -265,6 +265,13 @@ func (s *settlement) offerRefill(ctx context.Context, answers []answer, end int6
 
 // lose records offsets whose records raw will not get back.
 func (s *settlement) lose(ctx context.Context, offsets record.SpanSet) error {
+	if s.opt.BeforeGap != nil {
+		for _, span := range offsets.Spans() {
+			if err := s.opt.BeforeGap(ctx, s.p, span); err != nil {
+				return err
+			}
+		}
+	}
 	if err := s.update(ctx, s.p, func(l *Ledger) { l.lose(offsets.Spans()...) }); err != nil {
 		if errors.Is(err, errNotOwner) {
 			s.opt.Reassign(s.p)

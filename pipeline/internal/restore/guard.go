@@ -46,6 +46,8 @@ type Options struct {
 	Cursor func(context.Context, record.Partition) (string, error)
 	// Reassign makes the source give up a partition and call Begin again.
 	Reassign func(record.Partition)
+	// BeforeGap, if not nil, must succeed before a loss is recorded.
+	BeforeGap func(context.Context, record.Partition, record.Span) error
 	// Gap reports offsets whose records are lost.
 	Gap func(record.Partition, record.Span)
 }
