@@ -14,6 +14,9 @@ import (
 // PasswordVariable is the environment variable with the password for Remote.
 const PasswordVariable = "TWGD_HTTP_PASSWORD"
 
+// ErrPassword means that a remote node has answered with HTTP 401.
+var ErrPassword = errors.New("refuses the password")
+
 // largestView limits the response of a remote node.
 const largestView = 256 << 20
 
@@ -49,7 +52,7 @@ func (c *Client) getRemote(ctx context.Context, view string) (code int, body []b
 	case http.StatusOK:
 		body, err = io.ReadAll(io.LimitReader(resp.Body, largestView))
 	case http.StatusUnauthorized:
-		err = fmt.Errorf("%s refuses the password; set %s to its node.http_password", c.remote, PasswordVariable)
+		err = fmt.Errorf("%s %w; set %s to its node.http_password", c.remote, ErrPassword, PasswordVariable)
 	default:
 		err = fmt.Errorf("%s answers with HTTP %d; check that it is the address of node.http", c.remote, resp.StatusCode)
 	}

@@ -35,7 +35,20 @@ function sinkLines(s, k) {
     k.state === "live" ? `${duration(k.behind_s)} behind${s.sole_sink ? "" : " raw"}` : backlog(k.behind_records, k.behind_s, k.done_s), k.left_out ? "no column for " + k.left_out.join(", ") : "",
     k.merged_rows ? `merged rows: ${count(k.merged_rows)}` : "",
     k.misfits ? `misfits: ${count(k.misfits.reduce((n, m) => n + m.values, 0))}` : "",
+    k.complete_through ? `complete through ${utcTime(k.complete_through)}` : "",
     k.audit?.text.split(/[:;] /)[0]];
+}
+
+// utcTime shortens a time in RFC 3339, which the node sends in UTC.
+const utcTime = (text) => text.replace("T", " ").replace("Z", " UTC");
+
+// isLate reports whether a sink or a table should say what holds its time back. Every busy table lacks its latest records.
+const isLate = (t) => Boolean(t.complete_held_by) && !t.complete_unsupported && !(Date.now() - Date.parse(t.complete_through) < 10 * 60 * 1000);
+
+// completeness explains why the times of a stream's sinks are late or missing.
+function completeness(s) {
+  if (s.sinks.length > 0 && s.sinks.every(k => k.complete_unsupported)) return [element("p", `Complete through: ${s.sinks[0].complete_held_by}`, "note")];
+  return s.sinks.filter(isLate).map(k => element("p", `The time through which sink ${k.name} is complete is held back: ${k.complete_held_by}`, "warn"));
 }
 
 // flow draws the data path. With derived tables it ends at raw, and tableGraph draws the sinks.

@@ -32,7 +32,7 @@ function newSinkTables(sink) {
   const button = element("button");
   button.type = "button";
   button.addEventListener("click", () => filterTables(tablePattern === "" ? "*" : ""));
-  const list = table(`Tables of sink ${sink}`, ["table", "state", "behind", "delay", "last commit"], []);
+  const list = table(`Tables of sink ${sink}`, ["table", "state", "behind", "delay", "last commit", "complete through"], []);
   list.querySelectorAll("th:nth-child(n+3)").forEach(th => th.className = "number");
   const section = element("div", undefined, "sink-tables", element("div", undefined, "controls", element("h2"), box, button), list, element("p", undefined, "note"));
   section.dataset.sink = sink;
@@ -44,11 +44,13 @@ function tableRows(t) {
   const level = t.state === "unknown" ? "warn" : stateLevels[t.state];
   const commit = element("td", t.last_commit_s === null ? "none seen" : `${duration(t.last_commit_s)} ago`, "number");
   if (t.last_commit_s === null) commit.title = "No node has committed to this table since it started to fill it.";
+  const complete = element("td", t.complete_through ? utcTime(t.complete_through) : "-", isLate(t) ? "number warn" : "number");
+  complete.title = t.complete_held_by || "";
   const row = element("tr", undefined, undefined, element("td", t.name), element("td", t.state, level),
-    element("td", count(t.behind_records), "number"), element("td", duration(t.behind_s), "number"), commit);
+    element("td", count(t.behind_records), "number"), element("td", duration(t.behind_s), "number"), commit, complete);
   if (!t.last_error) return [row];
   const problem = element("td", (t.summary || t.last_error) + (t.for_s === undefined ? "" : ` (for ${duration(t.for_s)})`), "problem");
-  problem.colSpan = 5;
+  problem.colSpan = 6;
   problem.title = t.last_error;
   return [row, element("tr", undefined, undefined, problem)];
 }

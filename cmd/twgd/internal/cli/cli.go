@@ -187,7 +187,7 @@ func (prog *Program) root() *cobra.Command {
 	section("main", "Main commands:", prog.initCommand(), prog.runCommand(), prog.statusCommand(), prog.planCommand(), prog.applyCommand(), prog.auditCommand(), prog.forgetCommand())
 	section("start", "Try and check:", prog.demoCommand(), prog.validateCommand(), prog.testCommand(), prog.configCommand())
 	section("run", "Control a node:", prog.topCommand(), prog.reloadCommand(), prog.stopCommand())
-	section("inspect", "Inspect data:", prog.tapCommand(), prog.sqlCommand(), prog.rawCommand(), prog.quarantineCommand())
+	section("inspect", "Inspect data:", prog.tapCommand(), prog.sqlCommand(), prog.rawCommand(), prog.quarantineCommand(), prog.waitCommand())
 	section("change", "Change data:", prog.columnsCommand(), prog.sourceCommand(), prog.sinkCommand(), prog.recoverCommand(), prog.migrateCommand(), prog.removeCommand())
 	section("cluster", "Manage a cluster:", prog.joinCommand(), prog.leaveCommand(), prog.membersCommand(), prog.tuneCommand(), prog.backupCommand(), prog.restoreCommand())
 	cmd.AddCommand(prog.versionCommand())

@@ -29,8 +29,8 @@ import (
 )
 
 func (prog *Program) rawCommand() *cobra.Command {
-	return group("raw", "Read the raw store, or resume a held partition", "  twgd raw ls -c twgd.yaml",
-		prog.rawListCommand(), prog.rawCatCommand(), prog.rawVerifyCommand(), prog.rawResumeCommand())
+	return group("raw", "Read the raw store, resume a held partition, or accept a loss", "  twgd raw ls -c twgd.yaml",
+		prog.rawListCommand(), prog.rawCatCommand(), prog.rawVerifyCommand(), prog.rawResumeCommand(), prog.rawAcceptGapsCommand())
 }
 
 // reading makes a command that reads the raw store of one stream.

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"text/tabwriter"
+	"time"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
@@ -86,10 +87,10 @@ func writeSinkTables(to io.Writer, s *pipeline.Status, pattern string) error {
 		fmt.Fprintf(to, "  %s: %s\n", k.Name, tableTotals(k.Tables))
 		w := tabwriter.NewWriter(to, 2, 0, 2, ' ', 0)
 		if len(k.Tables.Listed) > 0 {
-			fmt.Fprintln(w, "    table\tstate\tbehind\tdelay\tlast commit")
+			fmt.Fprintln(w, "    table\tstate\tbehind\tdelay\tlast commit\tcomplete through")
 		}
 		for _, t := range k.Tables.Listed {
-			fmt.Fprintf(w, "    %s\t%s\t%s\t%s\t%s\n", termtext.Line(t.Name), t.State, t.Behind, duration(t.Delay), lastCommit(&t))
+			fmt.Fprintf(w, "    %s\t%s\t%s\t%s\t%s\t%s\n", termtext.Line(t.Name), t.State, t.Behind, duration(t.Delay), lastCommit(&t), completeThrough(&t))
 		}
 		if err := w.Flush(); err != nil {
 			return err
@@ -151,7 +152,7 @@ const (
 	// topTables is how many tables of a sink `twgd top` shows without a pattern.
 	topTables = 5
 	// tableFigures is the width of a table's line in `twgd top`, without the name.
-	tableFigures = 48
+	tableFigures = 61
 )
 
 // tables lists the tables of a sink.
@@ -167,16 +168,16 @@ func (v *topView) tables(k *pipeline.SinkStatus) (out []string) {
 	for _, t := range shown {
 		width = max(width, min(utf8.RuneCountInString(termtext.Line(t.Name)), v.width-tableFigures))
 	}
-	row := func(colour, name, state, behind, delay, commit string) {
-		out = append(out, v.line(colour, fmt.Sprintf("    %-*s %-7s %10s %9s %14s", width, keepEnd(name, width), state, behind, delay, commit)))
+	row := func(colour, name, state, behind, delay, commit, complete string) {
+		out = append(out, v.line(colour, fmt.Sprintf("    %-*s %-7s %10s %9s %14s %12s", width, keepEnd(name, width), state, behind, delay, commit, complete)))
 	}
 	out = append(out, v.line("", "  "+k.Name+": "+tableTotals(k.Tables)))
 	if len(shown) > 0 {
-		row("quiet", "table", "state", "behind", "delay", "last commit")
+		row("quiet", "table", "state", "behind", "delay", "last commit", "complete")
 	}
 	for _, t := range shown {
 		colour := map[string]string{"blocked": "bad", "waiting": "warn", "paused": "warn", "unknown": "warn"}[t.State]
-		row(colour, termtext.Line(t.Name), t.State, t.Behind.String(), duration(t.Delay), lastCommit(&t))
+		row(colour, termtext.Line(t.Name), t.State, t.Behind.String(), duration(t.Delay), lastCommit(&t), completeAge(&t, time.Now()))
 		if t.LastError == "" {
 			continue
 		}

@@ -304,6 +304,9 @@ func writeSinkStates(to io.Writer, s *pipeline.Status) error {
 			fmt.Fprintf(to, "  %s: the table has no column for %s\n", k.Name, termtext.Line(strings.Join(k.LeftOut, ", ")))
 		}
 	}
+	for _, line := range completenessLines(s, time.Now()) {
+		fmt.Fprintln(to, " ", line)
+	}
 	for _, line := range auditLines(s) {
 		fmt.Fprintln(to, " ", line.Text)
 	}

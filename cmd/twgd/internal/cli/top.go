@@ -160,6 +160,11 @@ func (v *topView) lines() (out []string) {
 				add(line.Level, "  %s", part)
 			}
 		}
+		for _, line := range completenessLines(s, time.Now()) {
+			for _, part := range wrapped(line, v.width-2) {
+				add("", "  %s", part)
+			}
+		}
 		for _, line := range misfitLines(s) {
 			for _, part := range wrapped(line, v.width-2) {
 				add("warn", "  %s", part)

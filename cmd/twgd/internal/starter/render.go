@@ -239,5 +239,9 @@ func (d *draft) renderSink(y *document) {
 	default:
 		sink = fmt.Sprintf("db, postgres: {dsn: %s, table: %s", scalar(d.dsn), scalar(table))
 	}
-	y.line(3, "- {name: %s%s}}%s", sink, options, remarkOf(remark))
+	heartbeat := ""
+	if d.topic != nil || d.database != nil { // other sources cannot tell through what time a table is complete
+		heartbeat = ", heartbeat: 1h"
+	}
+	y.line(3, "- {name: %s%s}%s}%s", sink, options, heartbeat, remarkOf(remark))
 }
