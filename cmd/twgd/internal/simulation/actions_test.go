@@ -43,6 +43,7 @@ var actions = []action{
 	{name: "forget during an upload", weight: 1, run: forgetDuringUpload, claim: "a long suspension", clustered: true},
 	{name: "pause", weight: 2, run: pauseSink, claim: "pauses"},
 	{name: "audit", weight: 2, run: func(o *operator) { o.audit() }},
+	{name: "schedule a job", weight: 3, run: scheduleJob},
 
 	{name: "kill", weight: 3, run: killNode},
 	{name: "restart", weight: 2, run: restartNode},

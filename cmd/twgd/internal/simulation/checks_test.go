@@ -47,6 +47,9 @@ func (w *world) inspect(due deadline) *violation {
 		if v := w.compare(t, rows, func(e *entry) bool { return due(w, t, e) }); v != nil {
 			return v
 		}
+		if v := w.inspectStoredTime(t, rows); v != nil {
+			return v
+		}
 		for _, r := range rows {
 			w.seen[sighting{t, r.id}] = true
 			delete(w.destroyed, sighting{t, r.id})
@@ -149,6 +152,10 @@ func (o *operator) settle(stopProducers func()) {
 		}
 		return code == 0
 	})
+	o.verifyStatusTimes()
+	if o.accidents == 0 { // an accepted loss of old rows may leave a hole
+		o.insist("a table to be complete", func() bool { return o.waitForTable(o.anyTable(), "1m") })
+	}
 	o.reviewErasures()
 	o.verify(settled)
 }

@@ -182,6 +182,7 @@ streams:
     {{- range $.Sinks}}{{if eq .Stream $stream}}
       - name: {{.Sink}}
         from: shaped
+        heartbeat: {{if $.Hurried}}2m{{else}}1h{{end}}
         {{.Format}}: { {{- .Destination}}{{if .Replica}}, keep: latest{{end}}{{if $.Hurried}}, roll: {age: 15s}{{end -}} }
     {{- end}}{{end}}
 {{- end}}

@@ -19,12 +19,13 @@ import (
 
 // trial describes a run in which one node loads a table for each of many topics, or many nodes load one table.
 type trial struct {
-	Name     string // a key of trials or fleetTrials, or borrowing
-	Format   format
-	Tables   int
-	Roll     string        // the sink's option; empty for the default
-	Window   time.Duration // for which requests and commits are counted
-	Breakage breakage
+	Name      string // a key of trials or fleetTrials, or borrowing
+	Format    format
+	Tables    int
+	Roll      string        // the sink's option; empty for the default
+	Heartbeat time.Duration // the sink's option, once the tables exist
+	Window    time.Duration // for which requests and commits are counted
+	Breakage  breakage
 }
 
 // lake is the state of a trial.
@@ -37,8 +38,9 @@ type lake struct {
 }
 
 type sentRecord struct {
-	topic string
-	at    time.Time
+	topic   string
+	at      time.Time
+	arrived time.Time // when the broker had confirmed it, or else zero
 }
 
 const partitionsPerTable = 3
@@ -79,6 +81,7 @@ func (w *world) runTrial() {
 	l.send(func(int) int { return 1 })
 	w.runOnce(l.node)
 	l.expectRows(l.tables, time.Now())
+	check(os.WriteFile(l.node.file, fmt.Appendf(config, "        heartbeat: %.0fs\n", l.Heartbeat.Seconds()), 0o644))
 	trials[l.Name](l)
 	w.end(nil)
 }
@@ -91,14 +94,18 @@ func (l *lake) figure(format string, args ...any) { l.note(figureMark+format, ar
 // send produces records. count returns how many the topic with a number gets.
 func (l *lake) send(count func(topic int) int) {
 	var records []*kgo.Record
+	first := len(l.sent)
 	for n, t := range l.tables {
 		for range count(n) {
 			id := len(l.sent)
 			records = append(records, &kgo.Record{Topic: t.Topic, Key: fmt.Append(nil, id), Value: fmt.Appendf(nil, `{"id":%d}`, id)})
-			l.sent = append(l.sent, sentRecord{t.Topic, time.Now()})
+			l.sent = append(l.sent, sentRecord{topic: t.Topic, at: time.Now()})
 		}
 	}
 	l.outside(func() { check(l.sources.producer.ProduceSync(context.Background(), records...).FirstErr()) })
+	for id := range records {
+		l.sent[first+id].arrived = time.Now()
+	}
 }
 
 // feed calls send once a second.

@@ -17,6 +17,7 @@ const (
 	resurrected  kind = "an erased value is readable"
 	falseSuccess kind = "a command reports a false success"
 	falseAlarm   kind = "a command reports a false alarm"
+	overclaimed  kind = "a table is not complete through its time"
 	refused      kind = "a healthy cluster refuses a request"
 	stuck        kind = "work does not finish"
 	wasteful     kind = "a node makes needless requests or files"
@@ -50,6 +51,8 @@ type entry struct {
 	partition int32  // in Kafka
 	offset    int64  // of its last copy in Kafka, or -1
 
+	// arrived is when the broker or a node had confirmed it to the producer, or else zero.
+	arrived time.Time
 	// acknowledged is when twgd had answered the request with 200 or committed the offset, or else zero.
 	acknowledged time.Time
 	// oldest is the oldest revision that its rows may still follow.

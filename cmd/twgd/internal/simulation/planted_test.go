@@ -13,6 +13,7 @@ var plantedBugs = []struct {
 	name    string
 	edits   planted.Edits
 	actions []string // that provoke it in a cluster; nil if histories find it
+	trial   *trial   // that finds it instead, or nil
 	kinds   []kind
 }{
 	{
@@ -37,6 +38,21 @@ var plantedBugs = []struct {
 		name:    "a sender deletes files that the committer has committed",
 		edits:   planted.Edits{"internal/committer/offer.go": {{"answer = reply{Outcome: Unknown}", "answer = reply{Outcome: Refused}"}}},
 		actions: []string{"fail a committer"}, kinds: []kind{lost},
+	},
+	{
+		name:    "a time ignores all partitions but the first",
+		edits:   planted.Edits{"internal/complete/complete.go": {{"if c.Lacks(p, coverage).Len() > 0 {", "if p.Number == 0 && c.Lacks(p, coverage).Len() > 0 {"}}},
+		actions: []string{"schedule a job"}, kinds: []kind{overclaimed},
+	},
+	{
+		name:  "a time follows the last stable offset",
+		edits: planted.Edits{"sources/kafka/positions.go": {{"const readUncommitted = 0", "const readUncommitted = 1"}}},
+		trial: new(timesTrial(delta)), kinds: []kind{overclaimed},
+	},
+	{
+		name:  "a gap gets no marker",
+		edits: planted.Edits{"pipeline/internal/intake/raw_write.go": {{`b.Gap != "" && c.opt.BeforeGap != nil {`, "false {"}}},
+		trial: new(timesTrial(iceberg)), kinds: []kind{overclaimed},
 	},
 	{
 		name: "a row that was erased twice excuses another",
@@ -80,8 +96,10 @@ func TestPlantedBugsAreCaught(t *testing.T) {
 			if err != nil {
 				t.Fatalf("building the simulation with the bug: %v\n%s", err, output)
 			}
-			if bug.actions == nil {
-				searchHistories(t, binary, bug.kinds)
+			if bug.trial != nil {
+				expectViolation(t, simulate(t, binary, scenario{Seed: *seedFlag, Nodes: 1, Latency: cloudLatency, Trial: bug.trial}), bug.kinds)
+			} else if bug.actions == nil {
+				expectViolation(t, simulate(t, binary, scenario{Seed: *seedFlag, Histories: allHistories}), bug.kinds)
 			} else if !search(t, binary, bug.actions, bug.kinds) {
 				t.Error("no seed has found it")
 			}
@@ -89,13 +107,12 @@ func TestPlantedBugsAreCaught(t *testing.T) {
 	}
 }
 
-// searchHistories runs histories until one ends in a violation, which must have one of the kinds.
-func searchHistories(t *testing.T, binary string, kinds []kind) {
+// expectViolation checks that a run has ended in a violation of one of the kinds.
+func expectViolation(t *testing.T, r result, kinds []kind) {
 	t.Helper()
-	r := simulate(t, binary, scenario{Seed: *seedFlag, Histories: allHistories})
 	switch {
 	case r.Violation == nil:
-		t.Error("no history has found it")
+		t.Error("the run has not found it")
 	case !slices.Contains(kinds, r.Violation.Kind):
 		t.Errorf("%s\nThis is another fault; expected was one of %q", r.report(), kinds)
 	default:

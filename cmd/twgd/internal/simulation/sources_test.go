@@ -103,6 +103,7 @@ func (o *operator) send(e *entry, times int) {
 			o.outside(func() { check(o.sources.producer.ProduceSync(context.Background(), r).FirstErr()) })
 		}
 		e.partition, e.offset = r.Partition, r.Offset
+		e.arrived = time.Now()
 		return
 	}
 	o.sources.posting++
@@ -120,6 +121,7 @@ func (o *operator) send(e *entry, times int) {
 			o.sleep(o.between(time.Second, 10*time.Second))
 		}
 		e.acknowledged = time.Now()
+		e.arrived = e.acknowledged
 		o.sources.posting--
 	})
 }

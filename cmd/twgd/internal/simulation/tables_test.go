@@ -5,6 +5,7 @@ import (
 	"flag"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,15 +20,16 @@ var (
 
 // The names of the trials.
 const (
-	opening = "opening"
-	idling  = "idling"
-	trickle = "a trickle"
-	broken  = "a broken table"
-	busy    = "a busy topic"
+	opening    = "opening"
+	idling     = "idling"
+	trickle    = "a trickle"
+	broken     = "a broken table"
+	busy       = "a busy topic"
+	completing = "completing"
 )
 
 var trials = map[string]func(*lake){
-	opening: checkOpening, idling: checkIdling, trickle: checkTrickle, broken: checkBrokenTable, busy: checkBusyTopic,
+	opening: checkOpening, idling: checkIdling, trickle: checkTrickle, broken: checkBrokenTable, busy: checkBusyTopic, completing: checkTimes,
 }
 
 // runTrials runs a trial for both table formats, and logs its figures.
@@ -83,13 +85,28 @@ func TestManyTablesShareABudgetWhileIdle_Slow(t *testing.T) {
 	runTrials(t, trial{Name: idling, Tables: 150})
 }
 
+func TestManyTablesSpreadTheirHeartbeats_Slow(t *testing.T) {
+	runTrials(t, trial{Name: idling, Tables: 60, Heartbeat: time.Hour})
+}
+
 func checkIdling(l *lake) {
-	const mostPerMinute = 250
+	mostPerMinute := 250
 	l.startNode()
 	l.sleep(time.Minute)
+	if l.Heartbeat > 0 {
+		mostPerMinute = 400
+		l.sleep(time.Minute) // until the tables count as idle
+	}
 	counts := l.countDuring(l.Window)
+	if l.Heartbeat > 0 {
+		stored := len(slices.DeleteFunc(slices.Clone(l.tables), func(t table) bool { return l.reader.storedTime(t).IsZero() }))
+		l.figure("%d tables have had a heartbeat", stored)
+		if due := float64(len(l.tables)) * min(l.Window.Seconds()/l.Heartbeat.Seconds(), 1); float64(stored) < due*0.9 {
+			l.fail(stuck, "%d tables have had a heartbeat, although %.0f were due", stored, due)
+		}
+	}
 	l.figure("idle: %s", counts.perMinute(l.node.name, l.Window.Minutes()))
-	if n := float64(counts.count(l.node.name, "")) / l.Window.Minutes(); n > mostPerMinute {
+	if n := float64(counts.count(l.node.name, "")) / l.Window.Minutes(); n > float64(mostPerMinute) {
 		l.fail(wasteful, "an idle node makes %.0f requests a minute, which is more than %d", n, mostPerMinute)
 	}
 }

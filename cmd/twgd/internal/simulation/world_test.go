@@ -52,6 +52,8 @@ type world struct {
 	reader   *reader
 	seen     map[sighting]bool // the rows that the reader has found
 
+	timesChecked int // how often a table had a time
+
 	claims   map[string]bool // what actions are using exclusively
 	active   int             // actions in progress
 	actions  int             // actions so far
@@ -90,6 +92,7 @@ func (w *world) run() {
 		draws.fork().work()
 	}
 	draws.finishErasures()
+	w.note("stored times were checked %d times", w.timesChecked)
 	w.end(nil)
 }
 
