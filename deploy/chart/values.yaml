@@ -41,7 +41,7 @@ version: 1
 #     source: {kafka: {brokers: [kafka:9092], topics: [orders], group: twgd-orders}}
 #     raw: {to: "s3://bucket/raw?region=eu-central-1"}
 #     sinks:
-#       - {name: db, postgres: {dsn: "${PG_DSN}", table: orders}}
+#       - {name: db, heartbeat: 1h, postgres: {dsn: "${PG_DSN}", table: orders}}
 streams: {}
 
 # Keeps each stream's quarantine in <raw.to>/_quarantine, unless it sets quarantine.to. Set it if there

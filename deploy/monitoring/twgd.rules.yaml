@@ -97,6 +97,14 @@ groups:
           summary: Sink {{ $labels.sink }} of stream {{ $labels.stream }} is {{ $value | humanizeDuration }} behind raw
           runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdsinkbehind
 
+      - alert: TwgdTableIncomplete
+        expr: count without (table) (time() - max without (instance, pod) (twg_sink_complete_through_seconds) > 3600)
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "Tables of sink {{ $labels.sink }} of stream {{ $labels.stream }} that are not complete through the last hour: {{ $value }}"
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdtableincomplete
+
       - alert: TwgdRawHeldBack
         expr: sum without (instance, pod) (twg_raw_held_back_bytes) > 0
         for: 1d

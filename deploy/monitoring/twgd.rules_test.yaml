@@ -49,6 +49,21 @@ tests:
               summary: twgd on b is unreachable
               runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgddown
 
+  - name: One alert for the late tables of a sink, whichever nodes keep them
+    interval: 1m
+    input_series:
+      - {series: 'twg_sink_complete_through_seconds{stream="s", sink="lake", table="busy", instance="a"}', values: "0+60x200"}
+      - {series: 'twg_sink_complete_through_seconds{stream="s", sink="lake", table="held", instance="b"}', values: "0+60x10 600x190"}
+    alert_rule_test:
+      - {eval_time: 125m, alertname: TwgdTableIncomplete, exp_alerts: []}
+      - eval_time: 135m
+        alertname: TwgdTableIncomplete
+        exp_alerts:
+          - exp_labels: {severity: warning, stream: s, sink: lake}
+            exp_annotations:
+              summary: "Tables of sink lake of stream s that are not complete through the last hour: 1"
+              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdtableincomplete
+
   - name: A single node tolerates no loss, and is no cluster
     interval: 1m
     input_series:

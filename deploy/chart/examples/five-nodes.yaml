@@ -18,14 +18,14 @@ streams:
     raw: {to: "s3://bucket/raw?region=eu-central-1"}
     rollback: wait
     sinks:
-      - {name: lake, parquet: {to: "s3://bucket/lake?region=eu-central-1"}}
-      - {name: db, postgres: {dsn: "${PG_DSN}", table: orders}}
+      - {name: lake, heartbeat: 1h, parquet: {to: "s3://bucket/lake?region=eu-central-1"}}
+      - {name: db, heartbeat: 1h, postgres: {dsn: "${PG_DSN}", table: orders}}
   clicks:
     source: {kafka: {brokers: [kafka:9092], topics: [clicks], group: twgd-clicks}}
     raw: {to: "s3://bucket/raw?region=eu-central-1"}
     rollback: wait
     sinks:
-      - {name: lake, parquet: {to: "s3://bucket/lake?region=eu-central-1"}}
+      - {name: lake, heartbeat: 1h, parquet: {to: "s3://bucket/lake?region=eu-central-1"}}
 serviceAccount: {name: twgd} # its IAM role grants access to the bucket
 secrets: [twgd-http]
 env:

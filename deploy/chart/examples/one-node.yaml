@@ -11,7 +11,7 @@ streams:
     raw: {to: file:///var/lib/twgd/raw}
     rollback: wait
     sinks:
-      - {name: db, postgres: {dsn: "${PG_DSN}", table: orders}}
+      - {name: db, heartbeat: 1h, postgres: {dsn: "${PG_DSN}", table: orders}}
 secrets: [twgd-http]
 env:
   - {name: PG_DSN, valueFrom: {secretKeyRef: {name: twgd-db, key: dsn}}}

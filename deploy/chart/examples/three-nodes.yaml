@@ -20,7 +20,7 @@ streams:
     raw: {to: "s3://bucket/raw?region=eu-central-1"}
     rollback: wait
     sinks:
-      - {name: lake, parquet: {to: "s3://bucket/lake?region=eu-central-1"}}
+      - {name: lake, heartbeat: 1h, parquet: {to: "s3://bucket/lake?region=eu-central-1"}}
 secrets: [twgd-http, twgd-kafka]
 envFrom:
   - {secretRef: {name: twgd-s3}} # AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
