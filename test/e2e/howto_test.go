@@ -49,6 +49,7 @@ var howToSituations = map[string]func(*howTo){
 	"receive-webhooks":       func(*howTo) {},
 	"replay-a-period":        (*howTo).loadThreeDays,
 	"keep-only-90-days":      (*howTo).loadOldAndNewVisits,
+	"start-a-daily-job":      (*howTo).addSales,
 	"change-kafka-clusters":  (*howTo).loadAndMirror,
 	"leave-kafka-connect":    (*howTo).runConnector,
 	"hand-over-offsets":      (*howTo).addClicks,
@@ -150,6 +151,7 @@ var howToBlock = regexp.MustCompile("(?m)^```(.*)\n((?s:.*?))^```\n\n?((?:\\|.*\
 //	properties  is connector.properties
 //	sh          is a script that creates input or damage
 //	console     has commands after "$ ", each followed by its standard output
+//	python      reads the time through which a table is complete into the variable through
 //	sql         is a check if a table follows it, and otherwise a statement for Postgres
 func (h *howTo) follow(page string) {
 	for _, m := range howToBlock.FindAllStringSubmatch(page, -1) {
@@ -164,6 +166,8 @@ func (h *howTo) follow(page string) {
 			h.run(text)
 		case language == "console":
 			h.session(text)
+		case language == "python":
+			h.checkTime(text)
 		case language == "sql" && table != "":
 			h.check(text, table)
 		case language == "sql":
@@ -254,8 +258,8 @@ func (h *howTo) startNode(command string) {
 var (
 	// howToCommand matches a command, with its continuation lines, and its output.
 	howToCommand = regexp.MustCompile(`(?s)^((?:[^\n]*\\\n)*[^\n]*)(.*)`)
-	// howToVarying matches what differs between runs: times of audits, suffixes of topics, Kafka clusters, and trailing spaces.
-	howToVarying = regexp.MustCompile(`(?m)audit of [\d :-]+ UTC|~[0-9a-f]{8}|(?:cluster|from) [\w-]{22}| +$`)
+	// howToVarying matches what differs between runs: times of audits and of tables, suffixes of topics, Kafka clusters, and trailing spaces.
+	howToVarying = regexp.MustCompile(`(?m)audit of [\d :-]+ UTC|complete through [\dT:-]+Z|~[0-9a-f]{8}|(?:cluster|from) [\w-]{22}| +$`)
 )
 
 // session runs the commands of a console block, and compares their output.
@@ -303,6 +307,21 @@ func (h *howTo) check(query, table string) {
 	}
 }
 
+// checkTime runs a Python script, which must find a time of the last minutes.
+func (h *howTo) checkTime(script string) {
+	h.checks++
+	script = h.actual(script) + "print(json.dumps(through))"
+	var through time.Time
+	if strings.Contains(script, "pyiceberg") {
+		harness.Must(h, h.lake.Python(h.Context(), "catalog = catalog()\n"+script, nil, &through))
+	} else {
+		harness.Must(h, servers.DeltaReaders(h.Context(), script, nil, &through))
+	}
+	if age := time.Since(through); age < 0 || age > 10*time.Minute {
+		h.Errorf("%s\nfinds the time %v", script, through)
+	}
+}
+
 const howToDuckDB = `
 db = duck()
 result = db.sql(json.load(sys.stdin))
@@ -312,7 +331,7 @@ print(json.dumps([result.columns] + [["NULL" if v is None else v for v in row] f
 
 // query returns the column names and the rows of a query: from Postgres if the page has a database, and otherwise from DuckDB.
 func (h *howTo) query(sql string) (rows [][]string, err error) {
-	if h.lake != nil {
+	if h.lake != nil && h.dsn == "" {
 		err = h.lake.Python(h.Context(), howToDuckDB, sql, &rows)
 		return rows, err
 	}
@@ -409,12 +428,7 @@ func (h *howTo) runConnector() {
 	h.installKafkaTools()
 	h.topic(suite, "localhost:9092", "invoices", 3, howToValue)
 	suite.TopicNamed(h, "control-invoices", 1, nil)
-
-	var err error
-	h.lake, err = servers.Iceberg(h.Context(), servers.IcebergOptions{})
-	harness.Must(h, err)
-	h.Cleanup(func() { harness.Must(h, h.lake.Close()) })
-	h.substitute("http://localhost:8181", h.lake.URL)
+	h.startCatalog()
 
 	worker, err := servers.Connect(h.Context(), suite.Kafka.Brokers())
 	harness.Must(h, err)
@@ -433,4 +447,19 @@ func (h *howTo) runConnector() {
 func (h *howTo) addClicks() {
 	h.installKafkaTools()
 	h.topic(suite, "localhost:9092", "clicks", 5, howToValue)
+}
+
+func (h *howTo) startCatalog() {
+	var err error
+	h.lake, err = servers.Iceberg(h.Context(), servers.IcebergOptions{})
+	harness.Must(h, err)
+	h.Cleanup(func() { harness.Must(h, h.lake.Close()) })
+	h.substitute("http://localhost:8181", h.lake.URL)
+}
+
+// addSales creates a topic with three records, a catalog and a database.
+func (h *howTo) addSales() {
+	h.dsn = suite.Database(h)
+	h.topic(suite, "localhost:9092", "sales", 3, howToValue)
+	h.startCatalog()
 }

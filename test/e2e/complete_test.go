@@ -1,0 +1,61 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stream-arrow/twgd/test/harness"
+)
+
+const storedTimeSQL = "SELECT coalesce((SELECT extract(epoch FROM complete_through)::bigint FROM _twg_complete WHERE table_name = 'public.orders'), 0)"
+
+func TestReplicaOfPostgresIsCompleteOnlyWithAllEarlierCommits_Long(t *testing.T) {
+	t.Parallel()
+	b := layPostgres(t, logicalServer(t, false, nil), "CREATE TABLE orders (id int PRIMARY KEY, qty int); INSERT INTO orders VALUES (1, 1), (2, 2)", "public.*")
+	s, lake := &b.node.Streams[0], harness.Dir(t)
+	s.Sinks[0].Other = map[string]any{"heartbeat": "1m"}
+	s.Sinks = append(s.Sinks, harness.Sink{Name: "lake", Parquet: &harness.Parquet{To: "file://" + lake}, Other: map[string]any{"heartbeat": "1m"}})
+	began := time.Now().Add(-2 * time.Second).Truncate(time.Second)
+
+	t.Log("a single load stores the time")
+	b.twgd(0, "run --once")
+	b.twgd(0, "run --once") // the first one has taken its position before the slot existed
+	if stored := harness.Query[int64](t, b.replica, storedTimeSQL)[0]; stored < began.Unix() || stored > time.Now().Unix() {
+		t.Errorf("the table is complete through %v, want a time after %v", time.Unix(stored, 0), began)
+	}
+	objects, err := filepath.Glob(lake + "/s/public.orders~*/_twg_complete")
+	if err != nil || len(objects) != 1 {
+		t.Fatalf("the folder has %q: %v", objects, err)
+	}
+	text, err := os.ReadFile(objects[0])
+	harness.Must(t, err)
+	if stored, err := time.Parse(time.RFC3339, strings.TrimSpace(string(text))); err != nil || stored.Before(began) {
+		t.Errorf("the folder is complete through %q, want a time after %v", text, began)
+	}
+	through := "--through " + began.UTC().Format(time.RFC3339)
+	b.twgd(0, "wait s/db --timeout 0s "+through, "s/db is complete through")
+
+	t.Log("changes and tables that no node has read hold the time back")
+	b.exec("UPDATE orders SET qty = 20 WHERE id = 2; CREATE TABLE items (id int PRIMARY KEY); INSERT INTO items VALUES (7)")
+	b.twgd(3, "wait s/db --timeout 0s --through now --topic public.orders", "timed out")
+	b.twgd(3, "wait s/db --timeout 0s "+through, "table public.items is not being read")
+
+	t.Log("a running node reaches the present")
+	b.node.Start()
+	b.twgd(0, "wait s/db --timeout 2m --through now")
+	b.equal("public.orders", "public.items")
+	b.exec("DELETE FROM orders WHERE id = 1")
+	b.twgd(0, fmt.Sprintf("wait s/db --timeout 3m --through now --topic public.orders --url %s", b.node.Address()))
+	b.equal("public.orders")
+	b.twgd(0, "status", "db: complete through 20")
+
+	t.Log("a dropped table is not complete")
+	harness.Exec(t, b.replica, `DROP TABLE "public.orders"`)
+	b.twgd(3, "wait s/db --timeout 0s --topic public.orders "+through, "lacks")
+}
