@@ -29,10 +29,10 @@ type abilities struct {
 const (
 	anyOptions   = "Completer Deriving "
 	tableOptions = anyOptions + "Folder Keyed ValueKeyed Rehearsable RowRetainer "
-	fileSink     = "Preflighter Spot Tailer Expirer Inventory RowReader ParallelReader FileRewriter Eraser CopyFinder CopySearcher VersionReporter Repairer Converter Remover IDOmitter "
-	tableSink    = "Preflighter Inventory Selective Typer RowChecker RowReader TableRewriter Eraser Folder TopicBlocker RepeatedRewriter TableIdentifier Repairer Replacer Migrator Remover IDOmitter RowExpirer "
+	fileSink     = "Preflighter Spot Tailer Expirer Inventory RowReader ParallelReader FileRewriter Eraser CopyFinder CopySearcher VersionReporter Repairer Converter Remover IDOmitter TimeStore "
+	tableSink    = "Preflighter Inventory Selective Typer RowChecker RowReader TableRewriter Eraser Folder TopicBlocker RepeatedRewriter TableIdentifier Repairer Replacer Migrator Remover IDOmitter RowExpirer TimeStore "
 	postgresSink = tableSink + "Linked AccessChecker Waiter SourceTyper "
-	lakeSink     = tableSink + "Maintainer Divider RowScanner Digester BulkRewriter BulkEraser Sweeper VersionReporter Snapshotter KeyChecker KeyFinder Rereader CommitSharer "
+	lakeSink     = tableSink + "Maintainer Divider RowScanner Digester BulkRewriter BulkEraser Sweeper VersionReporter Snapshotter KeyChecker KeyFinder Rereader CommitSharer TimeCarrier "
 	brokerSink   = "Warner AccessChecker PartlyProbed "
 )
 
