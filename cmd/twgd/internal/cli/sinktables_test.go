@@ -34,10 +34,10 @@ func overviewOfTables() *node.Overview {
 func TestStatusListsTheWorstTables(t *testing.T) {
 	const want = `
   lake: 1000 tables (1 blocked, 1 behind, 998 live)
-    table                                 state    behind  delay  last commit
-    bills\x1b[2J\t                        blocked  1200    1m35s  2m30s ago
-    s3://a-bucket/with/a/long/path/users  behind   ?       ?      none seen
-    orders                                live     3       2s     12s ago
+    table                                 state    behind  delay  last commit  complete through
+    bills\x1b[2J\t                        blocked  1200    1m35s  2m30s ago    -
+    s3://a-bucket/with/a/long/path/users  behind   ?       ?      none seen    -
+    orders                                live     3       2s     12s ago      -
     and 997 more; --tables TEXT filters by name, and --tables '*' lists all
     bills\x1b[2J\t: 403\nForbidden (for 1m30s)
 `
@@ -61,11 +61,11 @@ func TestStatusPrintsAnErrorOfSeveralTablesOnce(t *testing.T) {
 func TestTopFitsTheTablesIntoTheTerminal(t *testing.T) {
 	const want = `
   lake: 1000 tables (1 blocked, 1 behind, 998 live)
-    table                            state       behind     delay    last commit
-    bills\x1b[2J\t                   blocked       1200     1m35s      2m30s ago
+    table               state       behind     delay    last commit     complete
+    bills\x1b[2J\t      blocked       1200     1m35s      2m30s ago            -
       access denied (for 1m30s)
-    …a-bucket/with/a/long/path/users behind           ?         ?      none seen
-    orders                           live             3        2s        12s ago
+    …/a/long/path/users behind           ?         ?      none seen            -
+    orders              live             3        2s        12s ago            -
     997 other names do not contain "s"`
 	view := &topView{st: overviewOfTables(), was: new(history.History), width: 80, pattern: "s"}
 	if got := regexp.MustCompile(`\x1b\[[0-9]*m`).ReplaceAllString(strings.Join(view.lines(), "\n"), ""); !strings.HasSuffix(got, want) {
