@@ -17,26 +17,26 @@ import (
 
 // NewPositions returns a reader of the high watermarks, with which twgd tells through what time a table is complete.
 func (c *Config) NewPositions(deps complete.Deps) complete.Positions {
-	return &positions{options: Options{Config: *c, Deps: sources.Deps{Client: deps.Client}}}
+	return &endReader{options: Options{Config: *c, Deps: sources.Deps{Client: deps.Client}}}
 }
 
-// positions implements complete.Positions.
+// endReader implements complete.Positions.
 //
 // A broker's metadata can lack a partition that already has records. A reading therefore counts only after the next one
 // has shown no further partition.
-type positions struct {
+type endReader struct {
 	options  Options
 	wire     *wire // nil until the first reading
 	previous complete.Position
 }
 
-func (p *positions) Close() {
+func (p *endReader) Close() {
 	if p.wire != nil {
 		p.wire.Close()
 	}
 }
 
-func (p *positions) Next(ctx context.Context) (complete.Position, error) {
+func (p *endReader) Next(ctx context.Context) (complete.Position, error) {
 	current, err := p.read(ctx)
 	if err != nil {
 		return complete.Position{}, fmt.Errorf("kafka: %w", err)
@@ -62,7 +62,7 @@ func confirm(earlier, later complete.Position) complete.Position {
 
 // read fetches the high watermarks with one request to each broker. The last stable offset would not do, because it hides
 // committed records that follow an open transaction.
-func (p *positions) read(ctx context.Context) (complete.Position, error) {
+func (p *endReader) read(ctx context.Context) (complete.Position, error) {
 	out := complete.Position{Time: time.Now(), Ends: map[record.Partition]int64{}, Held: map[string]string{}}
 	if err := p.connect(ctx); err != nil {
 		return out, err
@@ -101,7 +101,7 @@ func (p *positions) read(ctx context.Context) (complete.Position, error) {
 	return out, nil
 }
 
-func (p *positions) connect(ctx context.Context) (err error) {
+func (p *endReader) connect(ctx context.Context) (err error) {
 	if p.wire != nil {
 		return nil
 	}
