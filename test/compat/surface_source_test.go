@@ -30,6 +30,7 @@ var enumerated = map[string]string{
 // recordedAs has the former names of unexported types that have moved. Their JSON fields must remain.
 var recordedAs = map[string]string{"internal/pulsarconn.Entry": "sources/pulsar/internal/control.Entry", "pipeline/internal/pause.marker": "pipeline.pauseMarker",
 	"internal/permit.storedLease":  "pipeline/internal/rebuild.storedLease",
+	"internal/glue.request":        "sinks/internal/glue.request",
 	"sinks/internal/lake.manifest": "sinks/parquet.manifest", "sinks/internal/datafile.Run": "sinks/iceberg/internal/datafile.Run"}
 
 var metricRow = regexp.MustCompile("(?m)^\\| `(twg_\\w+)` \\| (\\w+) \\| ([^|]*)\\|")
@@ -78,6 +79,9 @@ func (s surface) addFields(owner string, typ types.Type) {
 }
 
 func (s surface) addEnumerated(path string, file *ast.File) {
+	if path == "pipeline/internal/rowstate" { // it defines the reasons for which an audit expects no row
+		path = "pipeline/audit"
+	}
 	values := strings.Fields(enumerated[path])
 	for node := range ast.Preorder(file) {
 		if literal, ok := node.(*ast.BasicLit); ok && slices.Contains(values, strings.Trim(literal.Value, `"`)) {
