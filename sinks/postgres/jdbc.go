@@ -61,6 +61,27 @@ func jdbcTypeFor(t column.Type) string {
 	return cmp.Or(jdbcTypesByOrigin[t.Origin], jdbcTypesByKind[t.Kind], sqlTypeFor(t))
 }
 
+// servesJDBC reports whether a column of a connector's table can stay as it is for values of type t. Its owner may have
+// chosen another type than the connector, and a new one could lose the values of the connector's rows.
+func (c found) servesJDBC(t column.Type) bool {
+	typ := newValueType(c.receive, -1) // an inspection does not look up c.typ
+	typ.assumeUTC()
+	isWhole := typ.format == formatInt2 || typ.format == formatInt4 || typ.format == formatInt8
+	kind := t.Kind
+	if t.Numeric {
+		kind = column.Decimal
+	}
+	switch {
+	case c.sqlType == jdbcTypeFor(t):
+		return true
+	case kind == column.Text, kind == column.JSON: // any column may hold some texts, but only these hold all
+		return typ.format == formatText
+	case isWhole && kind >= column.Float32 && kind <= column.Decimal:
+		return false
+	}
+	return typ.mayHold(kind)
+}
+
 // jdbcDefault returns the clause that gives a new column the default of its field, or "". The table's existing rows get
 // that value too, as they have in a source that added the column.
 func jdbcDefault(t column.Type) string {

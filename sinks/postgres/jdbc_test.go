@@ -44,3 +44,24 @@ func TestAppendingJDBCTableBlocksOnAColumnThatCanNeverFit(t *testing.T) {
 		}
 	}
 }
+
+func TestColumnOfAConnectorsTableKeepsATypeThatServes(t *testing.T) {
+	number := column.Type{Kind: column.Text, Numeric: true}
+	for _, c := range []struct {
+		receive string
+		field   column.Type
+		serves  bool
+	}{
+		{"timestamp_recv", column.Type{Kind: column.Timestamp, Origin: "io.debezium.time.ZonedTimestamp"}, true},
+		{"float8recv", number, true},
+		{"int8recv", column.Type{Kind: column.Int32}, true},
+		{"int8recv", number, false},
+		{"int8recv", column.Type{Kind: column.Float64}, false},
+		{"int8recv", column.Type{Kind: column.Text}, false},
+		{"date_recv", column.Type{Kind: column.Timestamp}, false},
+	} {
+		if got := (found{sqlType: "its type", receive: c.receive}).servesJDBC(c.field); got != c.serves {
+			t.Errorf("a column with %s serves %v: %v", c.receive, c.field, got)
+		}
+	}
+}

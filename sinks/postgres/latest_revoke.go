@@ -36,12 +36,18 @@ func (c *carrier) revoke(ctx context.Context) error {
 		}
 		var steps []statement
 		for _, name := range slices.Sorted(maps.Keys(literals)) {
+			if kept := c.table.others[name]; c.table.likeJDBC() && kept.hasDefault() { // the value is the default, and no placeholder
+				continue
+			}
 			set := "_twg_unchanged = coalesce(t._twg_unchanged, '{}') || jsonb_build_object($1::text, '')"
 			if value := clearSQL(c.table, name); value != "" {
 				set += ", " + value
 			}
 			steps = append(steps, sql("UPDATE "+c.table.name.sql()+" t SET "+set+" FROM unnest($2::text[], $3::text[]) l (key, version) WHERE "+c.hasKey()+
 				" AND coalesce(t._twg_unchanged ->> $1::text, encode(t._twg_version, 'hex')) = l.version", name, array(literals[name]), array(versions[name])))
+		}
+		if len(steps) == 0 {
+			return nil
 		}
 		results, err := c.batch(ctx, steps...)
 		for _, r := range results {

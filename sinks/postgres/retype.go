@@ -123,7 +123,7 @@ type retyping struct {
 func (t *table) retyping(f column.Field) (retyping, bool) {
 	for _, name := range slices.Concat([]string{f.Name}, f.Aliases) {
 		if c, ok := t.find(name); ok {
-			suits := suitsType(c.sqlType, f.Type) || t.likeJDBC() && c.sqlType == jdbcTypeFor(f.Type)
+			suits := suitsType(c.sqlType, f.Type) || t.likeJDBC() && c.servesJDBC(f.Type)
 			return retyping{table: t, column: c, field: f.Name, to: sqlTypeFor(f.Type)}, !suits
 		}
 	}

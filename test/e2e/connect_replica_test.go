@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -81,4 +82,43 @@ transforms.unwrap.delete.tombstone.handling.mode=rewrite-with-tombstone
 	if want := "1 Oslo false, 3 old false, 4 Rome false"; rows != want || strings.Contains(whole, "secret") {
 		t.Errorf("got %s, want %s and no secret: %s\n%s", rows, want, whole, config)
 	}
+}
+
+// The table's owner has chosen other types than the connector would, and the source adds a column with a default.
+func TestApplyKeepsTheTypesAndDefaultsOfAConnectorsTable(t *testing.T) {
+	t.Parallel()
+	dsn := suite.Database(t)
+	harness.Exec(t, dsn, `CREATE TABLE orders (id integer PRIMARY KEY, at timestamp, price double precision);
+		INSERT INTO orders VALUES (1, '2026-07-01 08:00:00', 1.5)`)
+	b := lay(t, 1, func(s *harness.Stream) {
+		s.Decode = map[string]any{
+			"value": map[string]any{"format": "json", "others": "infer", "unwrap": "connect", "connector": "debezium_jdbc", "nulls": "default"},
+			"key":   map[string]any{"format": "json"}}
+		s.Tables = []harness.Table{{Name: "fields", SQL: "select * from s"}}
+		s.Sinks = []harness.Sink{{Name: "db", From: "fields", Postgres: &harness.Postgres{DSN: dsn, Table: "orders", Rows: "typed", Keep: "latest", Metadata: "key",
+			Other: map[string]any{"columns": "jdbc"}}}}
+	})
+	send := func(id int, more ...string) {
+		fields := append([]string{"id", "int32", "at", `"type":"string","name":"io.debezium.time.ZonedTimestamp"`,
+			"price", `"type":"bytes","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"2"}`}, more...)
+		b.Send(harness.Record{Key: fmt.Appendf(nil, `{"id":%d}`, id), Timestamp: time.Now().UnixMilli(),
+			Value: fmt.Appendf(nil, `{"schema":{%s},"payload":{"id":%d,"at":"2026-07-02T08:00:00Z","price":2.50}}`, connectStruct("row", fields...), id)})
+		b.exits(0, "", "run", "--once")
+	}
+	expect := func(when string) {
+		t.Helper()
+		got := harness.Query[string](t, dsn, "SELECT concat_ws(' ', id, pg_typeof(at), at, pg_typeof(price), price, level) FROM orders ORDER BY id")
+		const types = " timestamp without time zone 2026-07-0%d 08:00:00 double precision %v 7"
+		want := []string{"1" + fmt.Sprintf(types, 1, 1.5), "2" + fmt.Sprintf(types, 2, 2.5), "3" + fmt.Sprintf(types, 2, 2.5)}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s, the table has\n%q, want\n%q", when, got, want)
+		}
+	}
+	send(2)
+	send(3, "level", `"type":"int16","default":7`)
+	expect("after the takeover")
+	b.node.Streams[0].Tables[0].SQL = "select *, 1 as one from s"
+	b.exits(0, "", "apply", "--yes")
+	expect("after an edit of the query")
+	b.auditsClean()
 }
