@@ -35,6 +35,9 @@ func (v *Values) inferLikeIceberg(objects [][]byte) (fields []column.Field) {
 	return fields
 }
 
+// CutsTimes reports whether undeclared timestamp columns of JSON drop the digits beyond microseconds.
+func (v *Values) CutsTimes() bool { return v.InferTimes || v.Connector == avro.IcebergSink }
+
 // elementsOf returns the elements of a field's arrays, each as the only member of an object. onlyArrays is false if
 // the field has other values than arrays and null.
 func elementsOf(f column.Field, objects [][]byte) (elements [][]byte, onlyArrays bool) {

@@ -74,6 +74,8 @@ func (c *connector) dynamicTables(iceberg *tree, n naming) {
 
 const autoCreate, evolveSchema = "iceberg.tables.auto-create-enabled", "iceberg.tables.evolve-schema-enabled"
 
+const ignoreCase = "iceberg.tables.schema-case-insensitive"
+
 func (c *connector) upserts() bool {
 	return c.flag(upsertMode) || c.has(cdcField)
 }
@@ -129,6 +131,13 @@ func (c *connector) continueTables(iceberg *tree) {
 	}
 	if c.flag(evolveSchema) && c.schemaless() {
 		c.note(Unsupported, evolveSchema, "a struct gains no members: an object with a new member is also stored in _extra, and a new object gets a column of JSON text")
+	}
+	if c.schemaless() {
+		c.note(Action, "value.converter", "for a timestamptz column, declare a field that is a number or has no zone in decode.value.columns, with its epoch or zone; "+
+			"in a column without a zone, twgd converts text with an offset to UTC, where the connector drops the offset")
+	}
+	if !c.flag(evolveSchema) && !c.flag(ignoreCase) {
+		c.note(Unsupported, ignoreCase, "a field also fills a column whose name differs only in case, which the connector leaves null; to keep such a field out, exclude it in the query")
 	}
 	iceberg.set("snapshots.keep", 0)
 	c.note(Action, "iceberg.tables", "like the connector, twgd expires no snapshots; if no other job does, remove snapshots.keep")

@@ -51,6 +51,7 @@ func groupOf(own []group, setting string) (group, bool) {
 const (
 	bucketDefault = "twgd cannot set it on the objects that it writes; make it the default of the bucket, and remove the setting"
 	onlyUTC       = "twgd writes times in UTC; convert the table's columns to UTC, and remove the setting"
+	compareUTC    = "twgd writes times in UTC, and this setting often has no effect on PostgreSQL; if the table's times equal those of the source, only remove the setting"
 )
 
 var utc = []string{"UTC", "Etc/UTC", "GMT", "Z"}
@@ -81,7 +82,7 @@ var debeziumJDBCSettings = []group{
 		why: "twgd cannot run a Java class; remove the setting, and name the tables with table and rename_topic"},
 	{class: Refused, names: "column.naming.strategy", neutral: []string{"DefaultColumnNamingStrategy"},
 		why: "twgd cannot run a Java class; remove the setting, and rename the columns in a derived table"},
-	{class: Refused, names: "use.time.zone database.time_zone", neutral: utc, why: onlyUTC},
+	{class: Refused, names: "use.time.zone database.time_zone", neutral: utc, why: compareUTC},
 	{class: Refused, names: "cloud.events.schema.name.pattern", neutral: []string{`.*CloudEvents\.Envelope$`}, why: "twgd cannot unwrap change events in CloudEvents"},
 	{class: Refused, names: "hibernate.*", why: "it may change the connection or the statements; remove it, and put its equivalent into the DSN"},
 }

@@ -250,7 +250,7 @@ func (d *decoder) jsonFields(payload []byte, doubles bool) ([]field, error) {
 			out[i].ignored, out[i].optional = true, true
 		case doubles && item.Kind == datum.Number && len(item.Text) > doubleDigits && !isInteger(item.Text):
 			out[i].allow(column.Type{Kind: column.Float64}, column.Conversion{})
-		case d.config.InferTimes || loose:
+		case d.config.CutsTimes() || loose:
 			out[i].allowMicroseconds()
 		}
 		if d.config.Lenient {

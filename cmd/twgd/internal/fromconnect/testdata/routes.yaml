@@ -9,6 +9,7 @@
 #   name: stop the connector; twgd continues from the offsets of its consumer group
 #   iceberg.tables: a table without a route-regex gets no records, and is left out
 #   iceberg.tables: twgd adds metadata columns to the table; `twgd validate --connect` checks an existing one
+#   value.converter: for a timestamptz column, declare a field that is a number or has no zone in decode.value.columns, with its epoch or zone; in a column without a zone, twgd converts text with an offset to UTC, where the connector drops the offset
 #   iceberg.tables: like the connector, twgd expires no snapshots; if no other job does, remove snapshots.keep
 #   raw.to: twgd first stores every record here; a cluster needs a bucket (use --raw)
 version: 2
