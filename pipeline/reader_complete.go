@@ -15,7 +15,9 @@ import (
 	"github.com/stream-arrow/twgd/internal/retry"
 	"github.com/stream-arrow/twgd/pipeline/internal/completeness"
 	"github.com/stream-arrow/twgd/pipeline/internal/gaps"
+	"github.com/stream-arrow/twgd/pipeline/internal/pause"
 	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
+	"github.com/stream-arrow/twgd/pipeline/internal/verdicts"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -83,6 +85,7 @@ type waiter struct {
 	tables  *completeness.Sink
 	tracker *completeness.Tracker
 	opened  bool
+	damaged bool // according to the last audit
 }
 
 func (s *RawReader) newWaiter(q WaitRequest, sink sinks.Sink) *waiter {
@@ -92,6 +95,7 @@ func (s *RawReader) newWaiter(q WaitRequest, sink sinks.Sink) *waiter {
 		Name: q.Sink, Store: ability.Of(sink).TimeStore, Ranges: s.Config.ranges(s.Bucket, s.Raw, sink, q.Sink), TableOf: tableNames(sink),
 		Keeps:       func(func(string) string) func(string) bool { return selected },
 		Unavailable: func() string { return "" },
+		Damaged:     func() bool { return w.damaged },
 	}, nil)
 	opt := s.Config.trackerOptions(s.Bucket, s.Raw, "twgd-wait")
 	opt.Sinks, opt.Awaited, opt.Log = []*completeness.Sink{w.tables}, q.Through, slog.Default()
@@ -121,8 +125,17 @@ func (w *waiter) check(ctx context.Context) Completeness {
 		result.HeldBy = ""
 	} else if result.HeldBy == "" {
 		result.HeldBy = "raw is not yet known to have all that the source had at that time"
+	} else if w.isPaused(ctx) {
+		result.HeldBy = "the sink is paused, and " + result.HeldBy
 	}
 	return result
+}
+
+// isPaused returns false if that is unknown, because it only explains a wait.
+func (w *waiter) isPaused(ctx context.Context) bool {
+	paused, _ := pause.List(ctx, w.raw.Bucket, w.raw.Config.Name)
+	_, found := paused[w.Sink]
+	return found
 }
 
 // prepare opens the sink. It says why its tables cannot be judged now, or returns "".
@@ -142,6 +155,11 @@ func (w *waiter) prepare(ctx context.Context) string {
 	if slices.Contains(unfinished, w.Sink) {
 		return "an apply or a rebuild has not finished"
 	}
+	verdict, err := verdicts.Last(ctx, w.raw.Bucket, w.raw.Config.Name, w.Sink)
+	if err != nil {
+		return "raw cannot be read: " + objstore.Describe(err)
+	}
+	w.damaged = verdict.Damaged()
 	return ""
 }
 

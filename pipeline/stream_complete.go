@@ -95,8 +95,10 @@ func (o *openStream) beginGaps(ctx context.Context) error {
 // trackerOptions returns the options that nodes and commands share.
 func (s *Config) trackerOptions(bucket objstore.Bucket, store *raw.Store, client string) completeness.Options {
 	marks := s.gapStore(bucket)
-	opt := completeness.Options{Raw: store, Gaps: marks, Survey: func(ctx context.Context) error { return marks.Survey(ctx, store) }}
+	opt := completeness.Options{Stream: s.DisplayName(), Raw: store, Gaps: marks, Survey: func(ctx context.Context) error { return marks.Survey(ctx, store) }}
 	if source, ok := s.Source.Options.(complete.Source); ok {
+		_, _, topics, pattern := s.Source.Options.Reads()
+		opt.Topics, opt.Discovers = topics, pattern != "" || len(topics) == 0
 		opt.Source = source.NewPositions(complete.Deps{Client: client, State: sourcestore.New(bucket, s.Name),
 			Cursor: func(ctx context.Context, topic string) (string, error) { return cursorOf(ctx, store, topic) }})
 	}
@@ -163,7 +165,8 @@ func (s *Stream) timedSink(o *openStream, i int) *completeness.Sink {
 			}
 			return ""
 		},
-		Enter: func(ctx context.Context) (func(bool), error) { return o.session.Enter(ctx, c.Name) },
+		Damaged: func() bool { return o.audits != nil && o.audits.Verdict(c.Name).Damaged() },
+		Enter:   func(ctx context.Context) (func(bool), error) { return o.session.Enter(ctx, c.Name) },
 	}, can.TimeCarrier)
 }
 

@@ -223,8 +223,8 @@ func (s *Stream) tryOpen(ctx context.Context) (_ *openStream, err error) {
 	s.openRecovery(o, exclusive)
 	o.forgetter = s.forgetter(o)
 	o.expiries = s.rowExpiries(o)
-	o.times = s.timeTracker(o)
 	o.audits = s.auditWorker(o)
+	o.times = s.timeTracker(o)
 	return o, nil
 }
 

@@ -59,3 +59,37 @@ func TestReplicaOfPostgresIsCompleteOnlyWithAllEarlierCommits_Long(t *testing.T)
 	harness.Exec(t, b.replica, `DROP TABLE "public.orders"`)
 	b.twgd(3, "wait s/db --timeout 0s --topic public.orders "+through, "lacks")
 }
+
+func TestStoredTimeDoesNotCountForAnAddedTopicOrADamagedTable(t *testing.T) {
+	t.Parallel()
+	dsn := suite.Database(t)
+	b := lay(t, 1, func(s *harness.Stream) {
+		s.Sinks = []harness.Sink{harness.ToPostgres("db", dsn)}
+		s.Sinks[0].Other = map[string]any{"heartbeat": "1m"}
+	})
+	added := suite.Topic(t, 1, nil)
+	suite.Producer(t, added).Send(harness.Numbered(0, 1))
+	b.sendNumbered(3)
+	through := time.Now().Add(time.Second).Truncate(time.Second)
+	wait := []string{"wait", "s/db", "--timeout", "0s", "--through", through.UTC().Format(time.RFC3339)}
+	time.Sleep(time.Until(through))
+	b.exits(0, "", "run", "--once")
+	if stored := harness.Query[int64](t, dsn, strings.Replace(storedTimeSQL, "public.", "", 1))[0]; stored < through.Unix() {
+		t.Fatalf("the table has stored %v", time.Unix(stored, 0))
+	}
+	b.exits(0, "is complete through", wait...)
+
+	source := &b.node.Streams[0].Source.Kafka
+	source.Topics = append(source.Topics, added.Name)
+	b.exits(3, "lacks 1 offset of "+added.Name, wait...)
+	b.exits(3, "lacks 1 offset of "+added.Name, append(wait, "--topic", added.Name)...)
+	b.exits(0, "", "run", "--once")
+	b.exits(0, "is complete through", wait...)
+
+	harness.Exec(t, dsn, "DELETE FROM orders WHERE __kafka_offset = 1")
+	b.exits(3, "missing", "audit", "--values")
+	b.exits(3, "an audit has found missing or changed rows", wait...)
+	b.exits(0, "", "apply", "--yes")
+	b.auditsClean()
+	b.exits(0, "is complete through", wait...)
+}

@@ -21,6 +21,7 @@ type cutter struct {
 
 	renamed map[record.Partition]record.Partition // the chains that have another name than their partitions
 	heads   map[record.Partition]head
+	begun   map[string]time.Time // by topic: a time at which raw had a record of it
 }
 
 // head is the last reading of a chain.
@@ -120,6 +121,39 @@ func (c *cutter) head(ctx context.Context, p record.Partition, since time.Time) 
 	}
 	c.heads[p] = head{record.Span{From: h.Genesis, To: h.Next}, began}
 	return c.heads[p].span, nil
+}
+
+// readSince returns a time from which the stream is known to have read the topics of some partitions. A topic without
+// records does not count. It returns false if raw has no record of one that has some.
+func (c *cutter) readSince(ctx context.Context, r *reading, partitions []record.Partition) (since time.Time, known bool) {
+	unread := map[string]bool{}
+	for _, p := range partitions {
+		if !c.begun[p.Topic].IsZero() {
+			continue
+		}
+		span, err := c.head(ctx, p, time.Time{})
+		if err == nil && max(r.ends[p], span.To) <= span.From && r.held[p.Topic] == "" {
+			continue
+		}
+		unread[p.Topic] = true
+		span, err = c.head(ctx, p, time.Now())
+		if err != nil || span.Empty() {
+			continue
+		}
+		if written, stored, err := c.raw.Written(ctx, p, span.From); stored && err == nil {
+			c.begun[p.Topic] = written
+		}
+	}
+	for _, p := range partitions {
+		begun := c.begun[p.Topic]
+		if begun.IsZero() && unread[p.Topic] {
+			return time.Time{}, false
+		}
+		if begun.After(since) {
+			since = begun
+		}
+	}
+	return since, true
 }
 
 // needs returns the complete.Cut.Needs of some partitions. Raw's first offset may be outdated, which only asks for more.

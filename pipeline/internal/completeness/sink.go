@@ -31,6 +31,8 @@ type SinkOptions struct {
 
 	// Unavailable says why the sink must be neither read nor written now, or returns "". It does no I/O.
 	Unavailable func() string
+	// Damaged reports whether an audit has found that the rows differ from the coverage, which then proves nothing. It does no I/O.
+	Damaged func() bool
 	// Enter admits a write. It is nil for a sink that is only read.
 	Enter func(context.Context) (leave func(wrote bool), _ error)
 }
@@ -72,7 +74,7 @@ func (k *Sink) Saw(name string, v complete.Version) {
 
 // Committing implements complete.Watcher.
 func (k *Sink) Committing(name string) complete.Cut {
-	unavailable := k.opt.Unavailable()
+	unavailable := k.unavailable()
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	t := k.table(name)
@@ -81,6 +83,16 @@ func (k *Sink) Committing(name string) complete.Cut {
 		return complete.Cut{}
 	}
 	return t.confirmed
+}
+
+const damagedReason = "an audit has found missing or changed rows; repair them with `twgd apply`, and repeat the audit"
+
+// unavailable says why no time can be confirmed or stored now, or returns "".
+func (k *Sink) unavailable() string {
+	if k.opt.Damaged() {
+		return damagedReason
+	}
+	return k.opt.Unavailable()
 }
 
 // assign gives each table that this process keeps its partitions, and returns these tables. The others lose their cuts.
@@ -172,12 +184,19 @@ func (k *Sink) Reports() (all []Report) {
 	if k == nil {
 		return nil
 	}
+	damaged := k.opt.Damaged()
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(k.tables)) {
-		if t := k.tables[name]; len(t.partitions) > 0 {
-			all = append(all, Report{Table: name, Topics: record.TopicNames(t.partitions), Through: t.through(), HeldBy: cmp.Or(k.hold, t.heldBy()), NotStored: t.storeFault})
+		t := k.tables[name]
+		if len(t.partitions) == 0 {
+			continue
 		}
+		r := Report{Table: name, Topics: record.TopicNames(t.partitions), Through: t.through(), HeldBy: cmp.Or(k.hold, t.heldBy()), NotStored: t.storeFault}
+		if damaged {
+			r.Through, r.HeldBy = time.Time{}, damagedReason
+		}
+		all = append(all, r)
 	}
 	return all
 }

@@ -55,6 +55,7 @@ func (s *step) addCuts(ctx context.Context, r *reading) {
 			holds[name] = cmp.Or(holds[name], r.held[topic])
 		}
 	}
+	s.judgeStoredTimes(ctx, r)
 	for _, t := range s.tables {
 		cut, held := complete.Cut{}, holds[t.name]
 		if held == "" {
@@ -65,6 +66,29 @@ func (s *step) addCuts(ctx context.Context, r *reading) {
 		if !cut.Time.IsZero() {
 			t.add(cut)
 		}
+		s.mu.Unlock()
+	}
+}
+
+// judgeStoredTimes decides which stored times count. That of a table with several topics may be from before one was added.
+func (s *step) judgeStoredTimes(ctx context.Context, r *reading) {
+	names := slices.Concat(record.TopicNames(slices.Collect(maps.Keys(r.ends))), s.Tracker.opt.Topics)
+	slices.Sort(names)
+	topics := map[string]int{} // by table
+	for _, topic := range slices.Compact(names) {
+		topics[s.opt.TableOf(topic)]++
+	}
+	for _, t := range s.tables {
+		shared := topics[t.name] > 1
+		if r.time.IsZero() && (shared || s.Tracker.opt.Discovers) { // the reading may lack topics
+			continue
+		}
+		from, counts := time.Time{}, true
+		if shared {
+			from, counts = s.Tracker.cutter.readSince(ctx, r, t.partitions)
+		}
+		s.mu.Lock()
+		t.storedFrom, t.storedCounts = from, counts
 		s.mu.Unlock()
 	}
 }
@@ -92,7 +116,7 @@ func (s *step) cutOf(ctx context.Context, r *reading, t *table) (none complete.C
 
 // advance polls the tables, confirms their cuts and stores their times.
 func (s *step) advance(ctx context.Context) {
-	if reason := s.opt.Unavailable(); reason != "" {
+	if reason := s.unavailable(); reason != "" {
 		s.forgetConfirmed()
 		s.setHold(reason)
 		return
@@ -173,7 +197,7 @@ func (s *step) confirm(ctx context.Context) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i, t := range s.tables {
-		t.gapHold = describeGaps(state, t.partitions, s.opt.Name)
+		t.gapHold = describeGaps(state, t.partitions, s.Tracker.opt.Stream, s.opt.Name)
 		if t.gapHold == "" && reached[i].Time.After(t.confirmed.Time) && reached[i].ReachedBy(t.seen.Coverage) {
 			t.confirmed = reached[i]
 		}
@@ -182,14 +206,14 @@ func (s *step) confirm(ctx context.Context) string {
 }
 
 // describeGaps returns "" unless an open gap concerns one of a sink's partitions.
-func describeGaps(state gaps.State, partitions []record.Partition, sink string) string {
+func describeGaps(state gaps.State, partitions []record.Partition, stream, sink string) string {
 	if len(state.Open) == 0 {
 		return ""
 	}
 	for _, p := range partitions {
 		for _, g := range state.Open[p.Path()] {
 			if g.Concerns(sink) {
-				return fmt.Sprintf("the records at offsets %v of %v are lost; `twgd raw accept-gaps` lets the time advance without them", g.Span, p)
+				return fmt.Sprintf("the records at offsets %v of %v are lost; `twgd raw accept-gaps --stream %s` lets the time advance without them", g.Span, p, stream)
 			}
 		}
 	}

@@ -26,6 +26,11 @@ type table struct {
 	seen   complete.Version
 	seenAt time.Time // zero if the table has not been seen
 
+	// The stored time counts only if storedCounts is set and it is not before storedFrom. An earlier one says nothing about
+	// a topic that was added to the stream since.
+	storedCounts bool
+	storedFrom   time.Time
+
 	polledAt    time.Time // when the last poll began, even if it has failed
 	reviewedAt  time.Time // when raw was last asked about the offsets that the table lacks
 	committedAt time.Time // when this process last tried to commit to it
@@ -106,7 +111,7 @@ func (t *table) lacking(c complete.Cut) []record.Partition {
 
 // through returns the time through which the table is known to be complete, or zero.
 func (t *table) through() time.Time {
-	if t.confirmed.Time.After(t.seen.Stored) {
+	if t.confirmed.Time.After(t.seen.Stored) || !t.storedCounts || t.seen.Stored.Before(t.storedFrom) {
 		return t.confirmed.Time.UTC()
 	}
 	return t.seen.Stored

@@ -39,6 +39,10 @@ const (
 
 // Options describe one stream.
 type Options struct {
+	Stream string // its name, for messages
+	// Topics are those that the configuration names, and Discovers says that it selects others.
+	Topics    []string
+	Discovers bool
 	// Source is nil if senders are acknowledged only after raw has their records.
 	Source complete.Positions
 	Raw    *raw.Store
@@ -69,7 +73,8 @@ type Tracker struct {
 
 // New does no I/O.
 func New(opt Options) *Tracker {
-	return &Tracker{opt: opt, cutter: cutter{source: opt.Source, raw: opt.Raw, renamed: map[record.Partition]record.Partition{}, heads: map[record.Partition]head{}}}
+	return &Tracker{opt: opt, cutter: cutter{source: opt.Source, raw: opt.Raw, renamed: map[record.Partition]record.Partition{}, heads: map[record.Partition]head{},
+		begun: map[string]time.Time{}}}
 }
 
 // Close ends the connections to the source.

@@ -114,6 +114,15 @@ func (v Verdict) then(next Verdict, compared bool) Verdict {
 	return next
 }
 
+// Damaged reports whether the last audit has found rows that need a repair.
+func (v Verdict) Damaged() bool { return v.State == Failed && v.Repairable }
+
+// Last returns the stored verdict of a sink, or the zero value.
+func Last(ctx context.Context, b objstore.Bucket, stream, sink string) (Verdict, error) {
+	st, err := read[State](ctx, b, stateKey(stream))
+	return st.Sinks[sink], err
+}
+
 // read returns the zero value for a missing or corrupt object, which the next audit replaces.
 func read[T any](ctx context.Context, b objstore.Bucket, key string) (zero T, _ error) {
 	body, err := b.Read(ctx, key)
