@@ -31,6 +31,9 @@ func (f *Facts) Notes() (notes []string) {
 			for _, text := range k.Left.notes(k.Remains.Edits) {
 				notes = append(notes, "sink "+k.Name+": "+text)
 			}
+			if k.Paused {
+				notes = append(notes, "sink "+k.Name+" is paused, so these rows keep their old values; resume it, and run `twgd apply --allow-loss`")
+			}
 		}
 		if len(edit.Cleared) > 0 || k.AppendOnly || f.NoRaw {
 			continue
