@@ -20,9 +20,11 @@ import (
 // Config is one of a stream's tables.
 type Config struct {
 	Name   string            `yaml:"name" required:"set the table name" pattern:"^[a-z_][a-z0-9_]{0,62}$" form:"up to 63 of a-z, 0-9 and _, not starting with a digit" example:"clean" doc:"Table name, for a sink's from and for other queries."`
-	SQL    string            `yaml:"sql" required:"set the query" example:"select * from orders" doc:"A SELECT from the stream, by its name, or from another table."`
+	SQL    string            `yaml:"sql" default:"" example:"select * from orders" doc:"A SELECT from the stream, by its name, or from another table. Required unless outcomes is set."`
 	Expect map[string]string `yaml:"expect" example:"#{positive: amount > 0}" doc:"Conditions on the table's columns, by rule name. A record with a row for which one is false or null is rejected with reason dq."`
 	Warn   map[string]string `yaml:"warn" example:"#{has_email: email is not null}" doc:"Conditions like those of expect, which only count the records that break them. These records keep their rows."`
+
+	Outcomes string `yaml:"outcomes" default:"" example:"#clean" doc:"Another table with rules. Instead of a query's rows, this table has a row for each record and rule that it breaks, with the columns rule and action."`
 }
 
 // Definitions are the tables, functions and lookups of a stream.
@@ -90,6 +92,7 @@ func (d Definitions) Check(report config.Report) {
 		if t.Name != "" && (d.isStream(t.Name) || slices.Index(d.Names(), t.Name) < i) {
 			report(key+"name", "", "the stream or another table already has this name")
 		}
+		d.checkQuery(t, key, report)
 		for name := range allRules(t.Expect, t.Warn) {
 			if !ruleName.MatchString(name) {
 				report(key+t.sectionOf(name), config.Quote(name), "a rule's name has up to 63 letters, digits, hyphens and underscores")
@@ -131,12 +134,17 @@ type step struct {
 // chain returns the tables from the stream down to last.
 func (d Definitions) chain(last Config) (steps []step, err error) {
 	for t := last; ; {
-		q, err := sql.Parse(t.SQL, allRules(t.Expect, t.Warn), namesOf(d.Functions, func(f FunctionConfig) string { return f.Name })...)
+		var why string
+		t, why = d.withQuery(t)
+		if why != "" {
+			return nil, &TableError{t.Name, &sql.Error{Line: 1, Column: 1, Text: why}}
+		}
+		q, err := parse(t, namesOf(d.Functions, func(f FunctionConfig) string { return f.Name }))
 		if err != nil {
-			return nil, tableError(t.Name, err)
+			return nil, err
 		}
 		if mistake := d.checkJoins(q); mistake != nil {
-			return nil, &TableError{t.Name, mistake}
+			return nil, &TableError{t.author(), mistake}
 		}
 		steps = slices.Insert(steps, 0, step{t, q})
 		i := slices.Index(d.Names(), q.From())
@@ -144,11 +152,11 @@ func (d Definitions) chain(last Config) (steps []step, err error) {
 		case d.isStream(q.From()):
 			return steps, nil
 		case i < 0:
-			return nil, &TableError{t.Name, q.FromError(d.unknown(q.From()))}
+			return nil, &TableError{t.author(), q.FromError(d.unknown(q.From()))}
 		case slices.ContainsFunc(steps, func(s step) bool { return s.Name == q.From() }):
-			return nil, &TableError{t.Name, q.FromError("the tables read each other in a cycle; one of them must read " + d.Stream)}
+			return nil, &TableError{t.author(), q.FromError("the tables read each other in a cycle; one of them must read " + d.Stream)}
 		case len(steps) == MaxDepth:
-			return nil, &TableError{last.Name, steps[MaxDepth-1].query.FromError(fmt.Sprintf("a table may be %d queries below the stream", MaxDepth))}
+			return nil, &TableError{last.author(), steps[MaxDepth-1].query.FromError(fmt.Sprintf("a table may be %d queries below the stream", MaxDepth))}
 		}
 		t = d.Tables[i]
 	}

@@ -1,6 +1,7 @@
 package tables
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"regexp"
@@ -155,7 +156,7 @@ func (g *Graph) describeTables() (out []Status) {
 	for _, table := range g.Tables {
 		s := Status{Name: table.Name, Sinks: []string{}, BySink: map[string]Counts{}}
 		if steps, err := g.chain(table); err == nil {
-			s.From = steps[len(steps)-1].query.From()
+			s.From = cmp.Or(table.Outcomes, steps[len(steps)-1].query.From())
 		}
 		zero := Counts{Rules: map[string]int64{}}
 		for rule := range table.Expect {

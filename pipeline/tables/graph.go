@@ -80,7 +80,7 @@ func (g *Graph) compile(n node, in *column.Shape, inIndexed bool, functions []sq
 	}
 	program, err := n.query.WithSecrets(keys).Compile(in.Fields, inIndexed, functions, lookups...)
 	if err != nil {
-		return nil, nil, tableError(n.Name, err)
+		return nil, nil, tableError(n.author(), err)
 	}
 	program.Options = n.options
 	return program, g.shapeOf(program.Fields(), in.Version), nil
@@ -132,7 +132,7 @@ func (t *Tap) fit(ctx context.Context, shape *column.Shape) (Fit, error) {
 		if first := program.FirstAbsent(); first == nil {
 			fit.Optional = append(fit.Optional, program.Absent()...)
 		} else if fit.Absent == nil {
-			fit.Absent = &TableError{n.Name, first}
+			fit.Absent = &TableError{n.author(), first}
 		}
 	}
 	slices.Sort(fit.Optional)

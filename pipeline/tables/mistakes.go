@@ -14,7 +14,7 @@ import (
 // Mistakes returns the mistakes in queries and rules that show without the stream's columns.
 func (d Definitions) Mistakes() (out []*TableError) {
 	for _, t := range d.Tables[:min(len(d.Tables), MaxTables)] {
-		if t.SQL == "" { // a missing key
+		if t.SQL == "" { // a missing key, or outcomes, which Check covers
 			continue
 		}
 		_, err := d.chain(t)
@@ -72,7 +72,7 @@ func (g *Graph) Curable(ctx context.Context, e *TableError, stream *column.Shape
 	}
 	const added = "a column that no query names"
 	wider := &column.Shape{Fields: append(slices.Clip(stream.Fields), column.Field{Name: added, Type: column.Type{Kind: column.Text}})}
-	seen, err := g.Shape(ctx, Config{Name: steps[last].Name, SQL: steps[last].SQL}, wider)
+	seen, err := g.Shape(ctx, Config{Name: steps[last].Name, SQL: steps[last].SQL, Outcomes: steps[last].Outcomes}, wider)
 	return err == nil && seen.Index(added) >= 0
 }
 

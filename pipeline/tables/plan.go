@@ -25,6 +25,8 @@ const (
 	// budgetVersion limits the work of a record in a table that iterates over lists, and adds storedPlan.Misfits and
 	// storedPlan.Unpadded. It also ends the meaning that sql.Query.Original keeps.
 	budgetVersion = 2
+	// outcomesVersion adds storedTable.Outcomes, which earlier releases would ignore.
+	outcomesVersion = 3
 )
 
 // storedPlan is the content of _plans/<hash>.json.
@@ -43,6 +45,7 @@ type storedTable struct {
 	Functions []storedFunction  `json:"functions,omitempty"` // that it calls
 	Lookups   []storedLookup    `json:"lookups,omitempty"`   // that it joins
 	Secrets   []storedSecret    `json:"secrets,omitempty"`   // that it names
+	Outcomes  string            `json:"outcomes,omitempty"`  // the table whose query and rules it has
 }
 
 func (p storedPlan) encode() (body []byte, hash string) {
@@ -82,9 +85,10 @@ func (g *Graph) newPlan(stored storedPlan) (*plan, error) {
 		arrivals = fieldname.Inferred(jsoncodec.Format{Others: jsoncodec.Infer, ByValue: true, Doubles: g.Doubles})
 	}
 	for i, t := range stored.Tables {
-		q, err := sql.Parse(t.SQL, allRules(t.Expect, t.Warn), namesOf(t.Functions, func(f storedFunction) string { return f.Name })...)
+		written := Config{Name: t.Name, SQL: t.SQL, Expect: t.Expect, Warn: t.Warn, Outcomes: t.Outcomes}
+		q, err := parse(written, namesOf(t.Functions, func(f storedFunction) string { return f.Name }))
 		if err != nil {
-			return nil, tableError(t.Name, err)
+			return nil, err
 		}
 		q, arrivals = q.Warning(slices.Collect(maps.Keys(t.Warn))).Awaiting(arrivals)
 		if stored.Unpadded && q.ShowsScale() {
@@ -122,7 +126,10 @@ func (g *Graph) planOf(steps []step) (*plan, error) {
 	stored.Unpadded = g.Infers && slices.ContainsFunc(steps, func(s step) bool { return s.query.ShowsScale() })
 	stored.Version = versionFor(stored.Misfits, slices.ContainsFunc(steps, func(s step) bool { return !s.query.Plain() || s.query.Revised() }), stored.Unpadded)
 	for _, s := range steps {
-		t := storedTable{Name: s.Name, SQL: s.SQL, Expect: s.Expect, Warn: s.Warn, Secrets: g.describeSecrets(s.query)}
+		t := storedTable{Name: s.Name, SQL: s.SQL, Expect: s.Expect, Warn: s.Warn, Secrets: g.describeSecrets(s.query), Outcomes: s.Outcomes}
+		if t.Outcomes != "" {
+			stored.Version = outcomesVersion
+		}
 		for _, f := range g.Functions {
 			if !s.query.Calls(f.Name) {
 				continue
@@ -196,7 +203,7 @@ func (g *Graph) loadPlan(ctx context.Context, hash string) (*plan, error) {
 		return nil, fmt.Errorf("reading a plan: %w", err)
 	case hashOf(body) != hash || json.Unmarshal(body, &stored) != nil:
 		return nil, blocked("%s is corrupt"+advice, g.planKey(hash))
-	case stored.Version < firstVersion || stored.Version > budgetVersion || len(stored.Tables) == 0:
+	case stored.Version < firstVersion || stored.Version > outcomesVersion || len(stored.Tables) == 0:
 		return nil, blocked("%s needs a newer version of twgd", g.planKey(hash))
 	}
 	p, err := g.newPlan(stored)
@@ -207,7 +214,7 @@ func (g *Graph) loadPlan(ctx context.Context, hash string) (*plan, error) {
 }
 
 // Revision returns a hash of the queries and functions of a configured or recorded plan. Unlike the plan's own, it does
-// not depend on the rows of lookups, on secrets, or on rules that only warn.
+// not depend on the rows of lookups, on secrets, or on rules that only warn, unless it lists their outcomes.
 func (g *Graph) Revision(ctx context.Context, plan string) (string, error) {
 	p, err := g.loadPlan(ctx, plan)
 	if err != nil {
@@ -215,7 +222,11 @@ func (g *Graph) Revision(ctx context.Context, plan string) (string, error) {
 	}
 	reduced := storedPlan{Misfits: p.stored.Misfits}
 	for _, t := range p.stored.Tables {
-		reduced.Tables = append(reduced.Tables, storedTable{Name: t.Name, SQL: t.SQL, Expect: t.Expect, Functions: t.Functions})
+		kept := storedTable{Name: t.Name, SQL: t.SQL, Expect: t.Expect, Functions: t.Functions, Outcomes: t.Outcomes}
+		if t.Outcomes != "" {
+			kept.Warn = t.Warn
+		}
+		reduced.Tables = append(reduced.Tables, kept)
 	}
 	_, hash := reduced.encode()
 	return hash, nil

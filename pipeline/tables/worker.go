@@ -387,7 +387,7 @@ func (w *Worker) run(ctx context.Context, n node, above derived, d Decoding, own
 		out.Result, err = c.Refuse(above.Rows, column.NewBatch(c.shape)), nil
 	}
 	if errors.As(err, new(*sql.Error)) {
-		return out, tableError(n.Name, err)
+		return out, tableError(n.author(), err)
 	} else if err != nil {
 		return out, fmt.Errorf("table %s: %w", n.Name, err)
 	}

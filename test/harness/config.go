@@ -87,9 +87,11 @@ func (c *Stream) Deduplicate(d Dedup) {
 
 // Table is one of tables.
 type Table struct {
-	Name   string            `yaml:"name"`
-	SQL    string            `yaml:"sql"`
-	Expect map[string]string `yaml:"expect,omitempty,flow"`
+	Name     string            `yaml:"name"`
+	SQL      string            `yaml:"sql,omitempty"`
+	Expect   map[string]string `yaml:"expect,omitempty,flow"`
+	Warn     map[string]string `yaml:"warn,omitempty,flow"`
+	Outcomes string            `yaml:"outcomes,omitempty"`
 }
 
 // Sink is one of sinks.

@@ -27,6 +27,9 @@ func QueriesDigest(s *pipeline.Config) string {
 	var queries []string // without the rules in warn, which change no row and which earlier releases lack
 	for _, t := range s.Tables {
 		queries = append(queries, fmt.Sprintf("{%q %q %q}", t.Name, t.SQL, t.Expect))
+		if described, err := s.Definitions().Table(t.Outcomes); t.Outcomes != "" && err == nil {
+			queries = append(queries, fmt.Sprintf("{outcomes %q %q}", described.Name, described.Warn))
+		}
 	}
 	text := fmt.Appendf(nil, "%s %q", queries, from)
 	if s.TableMisfits == tables.RejectMisfits { // otherwise the digest is that of nodes without this option

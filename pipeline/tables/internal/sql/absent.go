@@ -16,6 +16,10 @@ import (
 func (q *Query) Awaiting(in fieldname.Arrivals) (*Query, fieldname.Arrivals) {
 	out := *q
 	out.arrivals = in
+	if q.outcomes { // it never gains a column
+		var none fieldname.Arrivals
+		return &out, none
+	}
 	return &out, in.After(q.tree)
 }
 

@@ -21,6 +21,9 @@ const AnyColumn = "*"
 // Formulas returns those of the query's result, given those of its input. A column that is only selected or renamed keeps
 // its formula. versions identifies the contents of the functions, lookups and secrets by their names.
 func (q *Query) Formulas(input Formulas, lookups []*Lookup, versions map[string]string) Formulas {
+	if q.outcomes { // the Selection decides its values
+		return func(name string) string { return "=outcome " + name }
+	}
 	for _, s := range q.tree.Chain() {
 		scope := &formulaScope{Select: s, input: input, lookups: lookups, versions: versions, known: map[string]string{}}
 		input = scope.formula
@@ -41,7 +44,10 @@ func (q *Query) Selection(input Formulas, lookups []*Lookup, versions map[string
 	}
 	result := &formulaScope{Select: &syntax.Select{From: q.tree.From, Alias: q.tree.Alias}, input: input, versions: versions}
 	for _, r := range q.rules {
-		if !slices.Contains(q.warning, r.name) {
+		if q.outcomes {
+			fmt.Fprintf(&text, "outcome %q %v", r.name, slices.Contains(q.warning, r.name))
+		}
+		if q.affectsRows(r) {
 			result.write(&text, r.tree)
 		}
 	}

@@ -18,9 +18,12 @@ func (q *Query) Trace(columns []string) (copies []string, computes bool) {
 		columns = copiesOf(s, columns)
 	}
 	for _, r := range q.rules {
-		if !slices.Contains(q.warning, r.name) && r.tree.Has(mentions(columns)) {
+		if q.affectsRows(r) && r.tree.Has(mentions(columns)) {
 			return nil, true
 		}
+	}
+	if q.outcomes {
+		return nil, false
 	}
 	return columns, false
 }
@@ -89,7 +92,7 @@ func (q *Query) Names(column string) bool {
 		}
 	}
 	return slices.ContainsFunc(q.rules, func(r rule) bool {
-		return !slices.Contains(q.warning, r.name) && r.tree.Has(refersTo(q.tree, column))
+		return q.affectsRows(r) && r.tree.Has(refersTo(q.tree, column))
 	})
 }
 

@@ -29,6 +29,8 @@ type Program struct {
 	between *column.Batch
 	isInner bool
 
+	checked *column.Batch // holds the query's own rows if the result lists outcomes instead; otherwise nil
+
 	early    *expr // the conditions of where that precede the joins
 	joins    []*joining
 	where    *expr
@@ -58,7 +60,12 @@ type check struct {
 }
 
 // Fields returns the columns of the program's rows.
-func (p *Program) Fields() []column.Field { return p.fields }
+func (p *Program) Fields() []column.Field {
+	if p.checked != nil {
+		return outcomeFields
+	}
+	return p.fields
+}
 
 // Rows are the rows that a table has for some records of one partition, in the order of the records.
 type Rows struct {
@@ -111,6 +118,18 @@ func (p *Program) Run(ctx context.Context, in Rows, out *column.Batch) (Result, 
 	}
 	f := p.begin(ctx, in)
 	defer func() { p.held = max(p.held, f.spent) }()
+	var result Result
+	if p.checked == nil {
+		result = p.evaluateWithRules(f, in, out)
+	} else {
+		result = p.evaluateOutcomes(f, in, out)
+	}
+	result.Failures = slices.SortedFunc(slices.Values(f.failures), func(a, b Failure) int { return cmp.Compare(a.Record, b.Record) })
+	result.Misreads = slices.Collect(maps.Keys(f.misreads))
+	return result, f.err
+}
+
+func (p *Program) evaluateWithRules(f *frame, in Rows, out *column.Batch) Result {
 	result := p.evaluate(f, in, out)
 	if f.err == nil && len(p.rules) > 0 {
 		p.expect(&result.Rows)
@@ -118,9 +137,7 @@ func (p *Program) Run(ctx context.Context, in Rows, out *column.Batch) (Result, 
 	if f.err == nil && len(p.warnings) > 0 {
 		result.Warnings = p.warn(result.Rows)
 	}
-	result.Failures = slices.SortedFunc(slices.Values(f.failures), func(a, b Failure) int { return cmp.Compare(a.Record, b.Record) })
-	result.Misreads = slices.Collect(maps.Keys(f.misreads))
-	return result, f.err
+	return result
 }
 
 func (p *Program) begin(ctx context.Context, in Rows) *frame {
@@ -305,26 +322,36 @@ func (p *Program) warn(rows Rows) (counts map[string]int64) {
 	if p.read(f, rows); f.err != nil {
 		return nil
 	}
-	before := len(f.failures)
 	for _, r := range p.warnings {
-		p.kept = slices.DeleteFunc(count(p.kept, f.n), func(i int32) bool { return rows.Values.Row(int(i)).Null() })
-		r.apply(f, p.kept)
-		for _, failure := range f.failures[before:] {
-			if f.failed[failure.Record] = false; counts == nil {
+		for range p.breaking(r, rows) {
+			if counts == nil {
 				counts = map[string]int64{}
 			}
 			counts[r.name]++
 		}
-		f.failures = f.failures[:before]
 	}
 	return counts
+}
+
+// breaking returns the records with a row for which a rule is not true, and rejects none. The frame has read the rows.
+func (p *Program) breaking(r check, rows Rows) (records []int32) {
+	f := &p.frame
+	before := len(f.failures)
+	p.kept = slices.DeleteFunc(count(p.kept, f.n), func(i int32) bool { return rows.Values.Row(int(i)).Null() })
+	r.apply(f, p.kept)
+	for _, failure := range f.failures[before:] {
+		f.failed[failure.Record] = false
+		records = append(records, int32(failure.Record))
+	}
+	f.failures = f.failures[:before]
+	return records
 }
 
 // Refuse returns the result for a single record whose Run has ended with ErrTooLarge. out is empty.
 func (p *Program) Refuse(in Rows, out *column.Batch) Result {
 	r := Result{Rows: Rows{Partition: in.Partition, Records: in.Records, Values: out, Origin: []int32{}},
 		Failures: []Failure{{Index: -1, Part: "record", Cause: ErrTooLarge.Error()}}}
-	if p.indexed {
+	if p.indexed || p.checked != nil {
 		r.Index = []int32{}
 	}
 	return r

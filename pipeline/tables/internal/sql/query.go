@@ -23,6 +23,7 @@ type Query struct {
 	trims bool   // see WithoutPadding
 
 	original bool               // see Original
+	outcomes bool               // see Outcomes
 	secrets  map[string]string  // see WithSecrets
 	warning  []string           // see Warning
 	arrivals fieldname.Arrivals // see Awaiting
@@ -113,7 +114,7 @@ func (q *Query) FromError(text string) *Error {
 }
 
 // Unnests reports whether the query may make several rows of one.
-func (q *Query) Unnests() bool { return slices.ContainsFunc(q.tree.Chain(), unnests) }
+func (q *Query) Unnests() bool { return q.outcomes || slices.ContainsFunc(q.tree.Chain(), unnests) }
 
 func unnests(s *syntax.Select) bool {
 	return slices.ContainsFunc(s.Joins, func(j syntax.Join) bool { return j.Source.Kind != syntax.Lookup })
@@ -121,7 +122,7 @@ func unnests(s *syntax.Select) bool {
 
 // Iterates reports whether the query or a rule evaluates expressions for each element of a list.
 func (q *Query) Iterates() bool {
-	return q.Unnests() || q.has(func(n *syntax.Node) bool { return n.Kind == syntax.Subquery })
+	return slices.ContainsFunc(q.tree.Chain(), unnests) || q.has(func(n *syntax.Node) bool { return n.Kind == syntax.Subquery })
 }
 
 // Plain reports whether the query only selects and filters, with expressions that have no subqueries.
@@ -178,6 +179,9 @@ func (q *Query) Compile(in []column.Field, indexed bool, functions []Function, l
 		p.outputs = append(p.outputs, c.metadata(column.RowIndex))
 	}
 	p.vectors, p.awaited = c.vectors+len(p.joins)+p.columns, c.awaited
+	if q.outcomes {
+		p.checked = column.NewBatch(&column.Shape{Fields: p.fields})
+	}
 	return p, nil
 }
 
@@ -309,7 +313,7 @@ func numbered(f column.Field, last *int) column.Field {
 
 // Filters reports whether the query may drop a row.
 func (q *Query) Filters() bool {
-	return slices.ContainsFunc(q.tree.Chain(), func(s *syntax.Select) bool {
+	return q.outcomes || slices.ContainsFunc(q.tree.Chain(), func(s *syntax.Select) bool {
 		return s.Where != nil || slices.ContainsFunc(s.Joins, func(j syntax.Join) bool { return !j.Outer })
 	})
 }

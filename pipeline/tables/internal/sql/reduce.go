@@ -9,6 +9,9 @@ import (
 // Only returns a query that computes some columns as q does, for every row of its input, and the columns of the input
 // that it reads. ok is false if one of the columns needs a join or a header, or if the text does not show its expression.
 func (q *Query) Only(columns []string, lookups []*Lookup) (only *Query, inputs []string, ok bool) {
+	if q.outcomes {
+		return nil, nil, false
+	}
 	only = &Query{trims: q.trims, original: q.original}
 	next := &only.tree
 	for s := q.tree; s != nil && len(columns) > 0; s = s.Inner {

@@ -11,6 +11,9 @@ import (
 // Selects is Program.Source without the columns of the input. It takes a plain name for one of those, although
 // a lookup may supply it. Names are compared in any case.
 func (q *Query) Selects(name string) string {
+	if q.outcomes {
+		return ""
+	}
 	for _, s := range slices.Backward(q.tree.Chain()) {
 		name = selectedAs(s, name)
 	}
