@@ -40,12 +40,17 @@ type Probe struct {
 	NotChecked *[]string
 	// Warnings, if not nil, is set by Try: what works now, and may not later.
 	Warnings *[]string
+	// Notes, if not nil, is set by Try: facts that a user may need, such as the location of a table.
+	Notes *[]string
 }
 
 // report adds findings to the probe's results, and returns their faults.
 func (p Probe) report(f preflight.Findings) error {
 	*p.NotChecked = append(*p.NotChecked, f.NotChecked...)
 	*p.Warnings = append(*p.Warnings, f.Warnings...)
+	if p.Notes != nil {
+		*p.Notes = append(*p.Notes, f.Notes...)
+	}
 	if len(f.Faults) == 0 {
 		return nil
 	}
@@ -89,7 +94,7 @@ func (s *Config) Probes() (out []Probe) {
 }
 
 func (s *Config) sinkProbe(what string, c *SinkConfig) Probe {
-	p := Probe{What: what, Versioned: new(bool), Unsampled: new(bool), NotChecked: new([]string), Warnings: new([]string)}
+	p := Probe{What: what, Versioned: new(bool), Unsampled: new(bool), NotChecked: new([]string), Warnings: new([]string), Notes: new([]string)}
 	p.Try = func(ctx context.Context) ([]TopicPlace, error) { return s.probeSink(ctx, c, p) }
 	return p
 }
@@ -223,6 +228,9 @@ func (s *Config) probeSink(ctx context.Context, c *SinkConfig, p Probe) (places 
 		if partly != nil {
 			*p.NotChecked = append(*p.NotChecked, partly.NotProbed()...)
 		}
+	}
+	if catalog := ability.Of(sink).Cataloger; catalog != nil && catalog.Cataloged() && err == nil {
+		err = p.report(s.inspectCatalog(ctx, catalog, places))
 	}
 	if checker := ability.Of(sink).Preflighter; checker != nil && err == nil {
 		err = p.report(checker.Preflight(ctx, time.Duration(c.ExpectRowsFor)))

@@ -31,6 +31,7 @@ type Sink struct {
 	PartlyProbed  sinks.PartlyProbed
 	IDOmitter     IDOmitter
 	Preflighter   Preflighter
+	Cataloger     Cataloger
 	CommitSharer  CommitSharer
 	Historian     Historian
 	TimeStore     complete.Store
@@ -94,6 +95,7 @@ func Of(sink any) (can Sink) {
 	can.PartlyProbed, _ = sink.(sinks.PartlyProbed)
 	can.IDOmitter, _ = sink.(IDOmitter)
 	can.Preflighter, _ = sink.(Preflighter)
+	can.Cataloger, _ = sink.(Cataloger)
 	can.Historian, _ = sink.(Historian)
 	can.TimeStore, _ = sink.(complete.Store)
 	can.TimeCarrier, _ = sink.(complete.Carrier)
@@ -143,6 +145,7 @@ type Options struct {
 	Rehearsable     Rehearsable
 	Overridable     Overridable
 	RowRetainer     RowRetainer
+	TypeTaker       TypeTaker
 }
 
 // OfOptions returns the abilities of a sink's options, which may be nil.
@@ -156,6 +159,7 @@ func OfOptions(options sinks.Config) (can Options) {
 	can.Rehearsable, _ = options.(Rehearsable)
 	can.Overridable, _ = options.(Overridable)
 	can.RowRetainer, _ = options.(RowRetainer)
+	can.TypeTaker, _ = options.(TypeTaker)
 	return can
 }
 

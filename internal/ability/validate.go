@@ -5,7 +5,9 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/preflight"
+	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/removal"
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
 )
 
 // Preflighter is implemented by sinks that need more of their destination later than Open shows.
@@ -13,6 +15,21 @@ type Preflighter interface {
 	// Preflight is called by `twgd validate --connect` after Open. It may create and delete objects of its own.
 	// rowsFor is the sink's expect_rows_for.
 	Preflight(ctx context.Context, rowsFor time.Duration) preflight.Findings
+}
+
+// Cataloger is implemented by sinks that can describe their files in a catalog, which Open does not use.
+type Cataloger interface {
+	// InspectCatalog compares the catalog's table for a topic with the files that it will get. shape is nil if the rows
+	// are not typed, or their columns are not known yet. It changes nothing, and is called after Open.
+	InspectCatalog(ctx context.Context, topic record.Partition, shape *column.Shape) preflight.Findings
+	// Cataloged reports whether a catalog is configured.
+	Cataloged() bool
+}
+
+// TypeTaker is implemented by the options of sinks that are a sinks.Typer only on request.
+type TypeTaker interface {
+	// TypesKey returns the key that requests it, relative to the sink's kind, or "" if it is not set.
+	TypesKey() string
 }
 
 // Rehearsable is implemented by the options of sinks that `twgd validate --rehearse` can try.

@@ -18,6 +18,7 @@ type Findings struct {
 	Faults     []string // they fail the validation
 	Warnings   []string
 	NotChecked []string
+	Notes      []string // facts that a user may need, such as a location
 }
 
 // Add adds the findings that are new.
@@ -25,6 +26,7 @@ func (f *Findings) Add(other Findings) {
 	f.Faults = union(f.Faults, other.Faults)
 	f.Warnings = union(f.Warnings, other.Warnings)
 	f.NotChecked = union(f.NotChecked, other.NotChecked)
+	f.Notes = union(f.Notes, other.Notes)
 }
 
 func union(texts, more []string) []string {

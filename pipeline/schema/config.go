@@ -67,7 +67,7 @@ type ValueConfig struct {
 
 	Lenient bool `yaml:"lenient" default:"false" example:"#true" doc:"Treat the declared types of JSON and CSV fields as guesses. A value that does not fit goes to _extra instead of rejecting its record, floating-point noise is rounded, an empty string is null outside text columns, and structs gain members. New fields get the types that twgd init would declare, unless infer_numbers is always_double, and columns have the declared order."`
 
-	InferFromTables bool `yaml:"infer_from_tables" default:"false" doc:"Give an inferred column the type that it already has in the table of a Postgres, Iceberg or Zerobus sink. A time in a schema also follows the table: it stays a number if its column is an integer. It does not apply to keys."`
+	InferFromTables bool `yaml:"infer_from_tables" default:"false" doc:"Give an inferred column the type that it already has in the table of a Postgres, Iceberg, Delta or Zerobus sink, or of a Parquet sink with glue.use_types. A time in a schema also follows the table: it stays a number if its column is an integer. It does not apply to keys."`
 
 	XML XMLConfig `yaml:"xml" doc:"Settings for format: xml."`
 

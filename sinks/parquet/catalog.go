@@ -3,15 +3,18 @@ package parquet
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/url"
 	"path"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/glue"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/glue"
 	"github.com/stream-arrow/twgd/sinks/internal/lake"
 )
 
@@ -156,11 +159,35 @@ func (s *Sink) storedPeriods(ctx context.Context, topic, below string, depth int
 }
 
 // glueTable describes the files of p's topic that have a layout, and names the fields that Glue cannot express.
+// Without a layout, the table has no columns.
 func (s *Sink) glueTable(p record.Partition, l *layout) (_ *glue.Table, leftOut []string) {
 	c := s.catalog
 	t := &glue.Table{Name: c.TableName(s.options.Stream, p.Topic, p.ShortTopicID()), Location: c.root + s.lake.TopicFolder(p), Keys: s.by.Keys()}
-	t.Columns, leftOut = glue.ColumnsOf(l.Schema())
+	if l != nil {
+		t.Columns, leftOut = glue.ColumnsOf(l.Schema())
+	}
 	return t, leftOut
+}
+
+// ColumnTypes implements sinks.Typer. Glue ignores the case of a column's name.
+func (s *Sink) ColumnTypes(ctx context.Context, topic string, fields []string) ([]column.Type, error) {
+	if s.catalog == nil || !s.catalog.UseTypes {
+		return nil, nil
+	}
+	columns, err := s.catalog.Columns(ctx, s.catalog.TableName(s.options.Stream, topic, ""))
+	if errors.Is(err, glue.ErrNoTable) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	types := make([]column.Type, len(fields))
+	for i, name := range fields {
+		at := slices.IndexFunc(columns, func(c glue.Field) bool { return strings.EqualFold(c.Name, name) })
+		if at >= 0 {
+			types[i] = columns[at].Type.ValueType()
+		}
+	}
+	return types, nil
 }
 
 // Retype implements lake.Catalog.

@@ -18,10 +18,10 @@ import (
 	"testing"
 
 	"github.com/stream-arrow/twgd/internal/awsapi"
+	"github.com/stream-arrow/twgd/internal/glue"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/glue"
 	"github.com/stream-arrow/twgd/sinks/internal/lake"
 	"github.com/stream-arrow/twgd/sinks/internal/metacol"
 )
@@ -325,6 +325,8 @@ func TestConfigCheck(t *testing.T) {
 		"types":             {To: bucket, PartitionBy: "day", Types: "native"},
 		"types ":            {To: bucket, Types: "native", Glue: glue.Config{Database: "d"}},
 		"glue":              {To: "file:///lake", Glue: glue.Config{Database: "d"}},
+		"glue.use_types":    {To: bucket, Rows: "bytes", Glue: glue.Config{Database: "d", UseTypes: true}},
+		"glue.use_types ":   {To: bucket, Rows: "typed", Glue: glue.Config{Database: "d", Table: "t_{topic_id}", UseTypes: true}},
 		"glue.database":     {To: bucket, Glue: glue.Config{Table: "orders", Manage: true}},
 		"glue.aws.endpoint": {To: bucket, Glue: glue.Config{Database: "d", AWS: awsapi.Config{Endpoint: "https://user@host"}}},
 	} {

@@ -4,13 +4,14 @@ import (
 	"context"
 	"errors"
 	"net/url"
+	"strings"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/config"
+	"github.com/stream-arrow/twgd/internal/glue"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/topicname"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/glue"
 	"github.com/stream-arrow/twgd/sinks/internal/lake"
 	"github.com/stream-arrow/twgd/sinks/internal/metacol"
 )
@@ -71,8 +72,22 @@ func (c *Config) Check(report func(key, found, problem string)) {
 	case g.Database != "" && c.To != "" && c.To.Scheme() != "s3":
 		report("glue", "", "Glue tables need files in S3; set to: s3://bucket/prefix")
 	}
+	switch {
+	case g.UseTypes && !c.Typed():
+		report("glue.use_types", "", "needs rows: typed")
+	case g.UseTypes && strings.Contains(g.Table, "{topic_id}"):
+		report("glue.use_types", "", "needs a glue.table without {topic_id}; to take the types from another table, use `twgd init --columns`")
+	}
 	c.Glue.RenameTopic.Check(c.Glue.Table, func(key, found, problem string) { report("glue."+key, found, problem) })
 	c.Glue.AWS.Check(func(key, found, problem string) { report("glue.aws."+key, found, problem) })
+}
+
+// TypesKey implements ability.TypeTaker.
+func (c *Config) TypesKey() string {
+	if c.Glue.UseTypes {
+		return "glue.use_types"
+	}
+	return ""
 }
 
 // Target returns the folder of the stream's files.

@@ -8,9 +8,11 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/glue"
 	"github.com/stream-arrow/twgd/internal/preflight"
+	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/removal"
-	"github.com/stream-arrow/twgd/sinks/internal/glue"
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks/internal/lake"
 )
 
@@ -18,9 +20,26 @@ import (
 func (s *Sink) Preflight(ctx context.Context, rowsFor time.Duration) preflight.Findings {
 	f := s.lake.Preflight(ctx, rowsFor)
 	if s.catalog != nil {
-		f.NotChecked = append(f.NotChecked, "reading and changing Glue's tables and partitions")
+		f.NotChecked = append(f.NotChecked, "changing Glue's tables and partitions")
 	}
 	return f
+}
+
+// Cataloged implements ability.Cataloger.
+func (s *Sink) Cataloged() bool { return s.catalog != nil }
+
+// InspectCatalog implements ability.Cataloger.
+func (s *Sink) InspectCatalog(ctx context.Context, topic record.Partition, shape *column.Shape) preflight.Findings {
+	var files *layout
+	if shape != nil {
+		l, err := s.lake.LayoutFor(shape)
+		if err != nil {
+			return preflight.Findings{Faults: []string{err.Error()}}
+		}
+		files = l.(*layout)
+	}
+	table, _ := s.glueTable(topic, files)
+	return s.catalog.Inspect(ctx, table)
 }
 
 // Scratch implements ability.Rehearsable.

@@ -33,6 +33,7 @@ func (prog *Program) initCommand() *cobra.Command {
 	f.StringArrayVar(&o.Set, "set", nil, "an option of the files or Kafka source, such as encoding=windows-1250, csv.header_line=3 or snapshot=true; repeatable")
 	f.StringVar(&o.Name, "name", "", "name of the stream and of a Postgres or Iceberg table (default: that of the topic, file or database)")
 	f.StringVar(&o.Registry, "registry", "", "URL of the schema registry (default $"+starter.RegistryVariable+")")
+	f.StringVar(&o.Columns, "columns", "", "declare the columns of a table in the AWS Glue Data Catalog, glue://DATABASE/TABLE[?region=NAME&catalog_id=ACCOUNT], instead of guessing their types")
 	f.Int64Var(&o.Records, "sample", 0, "number of records to read, up to 256 MiB (default 100,000 of a topic or of each table, 1,000,000 of files)")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if o.From == "" || o.To == "" || o.Records < 0 {

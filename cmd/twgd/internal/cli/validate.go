@@ -222,6 +222,8 @@ type connection struct {
 	NotChecked []string `json:"not_checked,omitempty"`
 	// Warnings say what works now, and may not later.
 	Warnings []string `json:"warnings,omitempty"`
+	// Notes are facts that a user may need, such as the location of a table.
+	Notes []string `json:"notes,omitempty"`
 	// Columns of a sink with rows: typed.
 	Columns []plannedColumn `json:"columns,omitempty"`
 }
@@ -274,6 +276,9 @@ func (v *validation) text(to io.Writer) error {
 		}
 		for _, warning := range c.Warnings {
 			fmt.Fprintln(to, "  warning:", termtext.Line(warning))
+		}
+		for _, note := range c.Notes {
+			fmt.Fprintln(to, " ", termtext.Line(note))
 		}
 		for _, what := range c.NotChecked {
 			fmt.Fprintln(to, "  not checked:", termtext.Line(what))
@@ -356,6 +361,9 @@ func tryAll(ctx context.Context, cfg *nodeconfig.Config) []connection {
 			}
 			if probes[i].Warnings != nil {
 				out[i].Warnings = *probes[i].Warnings
+			}
+			if probes[i].Notes != nil {
+				out[i].Notes = *probes[i].Notes
 			}
 			err = out[i].acceptOwnListener(ctx, cfg.Node.DataDir, err)
 			if setup, ok := errors.AsType[*sources.SetupError](err); ok {

@@ -49,7 +49,7 @@ var builtInSinks = map[string]struct {
 	yaml string
 	want abilities
 }{
-	"parquet": {`to: "file://DIR/out"`, abilities{options: anyOptions + "VolatileChecker Rehearsable", sink: fileSink + "ColumnNamer AccessChecker Digester", writer: "Spiller"}},
+	"parquet": {`to: "file://DIR/out"`, abilities{options: anyOptions + "VolatileChecker Rehearsable TypeTaker", sink: fileSink + "ColumnNamer AccessChecker Digester Typer Cataloger", writer: "Spiller"}},
 	"files":   {`to: "file://DIR/out", format: avro`, abilities{options: anyOptions + "VolatileChecker Rehearsable", sink: fileSink, writer: "Spiller"}},
 	"postgres": {`dsn: "postgres://user:password@HOST/db", table: "TABLE"`, abilities{options: tableOptions + "Relaxable",
 		sink: postgresSink + "Truncatable Snapshotter KeyChecker KeyFinder", perTopic: postgresSink + "PerTopic TableNamer"}},

@@ -64,6 +64,13 @@ func newDraft(o Options) (*draft, error) {
 	if err := d.setRegistry(cmp.Or(o.Registry, fromEnv)); err != nil {
 		return nil, fmt.Errorf("--registry: %w", err)
 	}
+	if o.Columns != "" {
+		table, err := parseGlueTable(o.Columns)
+		if err != nil {
+			return nil, fmt.Errorf("--columns: %w", err)
+		}
+		d.glue = table
+	}
 	return d, nil
 }
 

@@ -24,6 +24,7 @@ type draft struct {
 	overrides  settings
 	raw, state config.Location
 	registry   registry
+	glue       *glueTable        // nil without one
 	passwords  map[string]string // by the variable that replaces them
 
 	// From the sample.
@@ -36,6 +37,7 @@ type draft struct {
 	unwrap     string
 	beside     string // the field of some change events that keeps them from being unwrapped
 	declarations
+	tableDeclared bool // they come from the Glue table
 
 	warnings []string
 	problem  string
@@ -63,6 +65,9 @@ func (d *draft) adopt(s *survey) {
 		if s.described == 0 && !d.sourceSeesMore() {
 			d.declarations = declare(rows, d.files != nil, s.textColumns)
 		}
+		if s.described == 0 && d.glue != nil {
+			d.declareTable(rows)
+		}
 	}
 }
 
@@ -82,6 +87,9 @@ func (d *draft) replicates() bool { return d.dsn != "" || d.Delta || d.Iceberg }
 func (d *draft) summary() string {
 	if d.database != nil {
 		return d.database.summary()
+	}
+	if d.tableDeclared {
+		return fmt.Sprintf("The types are those of %s, compared with %s.", d.glue, plural.Count(d.records, "record"))
 	}
 	if d.records == 0 && d.topic != nil {
 		return "The topic has no records yet, so JSON is assumed and all column types are inferred."
@@ -128,7 +136,7 @@ func (d *draft) steps() (steps []string) {
 		steps = append(steps, fmt.Sprintf("The records look like Debezium's change events, but some also have the field %s, which unwrapping would drop. "+
 			"They are stored whole; to store only their rows, set unwrap: debezium and remove columns.", d.beside))
 	}
-	if d.value == jsonObject && d.sourceSeesMore() && d.problem == "" {
+	if d.value == jsonObject && d.sourceSeesMore() && !d.tableDeclared && d.problem == "" {
 		steps = append(steps, "The files have more rows than the sample, so no types are declared; the first run infers them from all files.")
 	}
 	if d.value == opaque {

@@ -33,6 +33,7 @@ type Options struct {
 	Set      []string // options of the source, as OPTION=VALUE
 	Name     string   // of the stream; optional
 	Registry string   // optional
+	Columns  string   // a Glue table whose columns are declared; optional
 	Records  int64    // the size of the sample; optional
 
 	Program string
@@ -62,6 +63,11 @@ func Write(ctx context.Context, o Options) (Result, error) {
 	if err != nil {
 		return Result{}, ArgumentError{err}
 	}
+	if d.glue != nil {
+		if err := probe(ctx, d.glue.read); err != nil {
+			return Result{}, fmt.Errorf("--columns: %w", err)
+		}
+	}
 	if d.database != nil {
 		err = d.surveyDatabase(ctx)
 	} else {
@@ -69,6 +75,9 @@ func Write(ctx context.Context, o Options) (Result, error) {
 	}
 	if err != nil {
 		return Result{}, err
+	}
+	if d.glue != nil && !d.tableDeclared {
+		return Result{}, ArgumentError{errors.New("--columns: only JSON without a schema and CSV take their types from a table; omit this flag")}
 	}
 	return Result{Config: d.render(), Records: d.records, Summary: d.summary(), Steps: append([]string{}, d.steps()...), Problem: d.problem}, nil
 }

@@ -164,10 +164,9 @@ func readableAs(from, to string) bool {
 	fromBase, fromSize, _ := strings.Cut(from, "(")
 	toBase, toSize, _ := strings.Cut(to, "(")
 	if fromBase == "decimal" && toBase == "decimal" {
-		digits, scale := [2]int{10, 10}, [2]int{} // Hive's defaults
-		_, _ = fmt.Sscanf(fromSize, "%d,%d", &digits[0], &scale[0])
-		_, _ = fmt.Sscanf(toSize, "%d,%d", &digits[1], &scale[1])
-		return digits[0] <= digits[1] && scale[0] == scale[1]
+		fromDigits, fromScale := decimalSize(fromSize)
+		toDigits, toScale := decimalSize(toSize)
+		return fromDigits <= toDigits && fromScale == toScale
 	}
 	return from == to || slices.ContainsFunc(widenings, func(chain []string) bool {
 		i := slices.Index(chain, fromBase)

@@ -23,6 +23,7 @@ type Config struct {
 	Table       string           `yaml:"table" default:"{topic}" pattern:"^([a-z0-9_]|\\{(topic|topic_id|stream)\\})+$" form:"lower-case letters, digits, _, {topic}, {topic_id} and {stream}" doc:"Name of each topic's table."`
 	RenameTopic *topicname.Rules `yaml:"rename_topic" example:"#" doc:"Rules that change what {topic} stands for, applied in order."`
 	Manage      bool             `yaml:"manage" default:"true" doc:"Create tables, and add and widen their columns. If false, a table must exist, and only its partitions are changed."`
+	UseTypes    bool             `yaml:"use_types" default:"false" doc:"Give an inferred column the type that it already has in the table. Needs decode.value.infer_from_tables, the default in version 2."`
 	CatalogID   string           `yaml:"catalog_id" default:"" doc:"ID of the AWS account that owns the catalog. If empty, the caller's account is used."`
 	AWS         awsapi.Config    `yaml:"aws" doc:"Region and credentials. A region in the sink's location is the default."`
 }
@@ -161,20 +162,33 @@ func (c *Catalog) sync(ctx context.Context, t *Table) (object, error) {
 		return nil, err
 	}
 	if why := t.foreign(got.Table); why != "" {
-		return nil, fmt.Errorf("%s; change or delete the table, or set another glue.table", why)
+		return nil, foreignError(why)
 	}
 	return c.update(ctx, t, got.Table)
 }
 
-func (c *Catalog) update(ctx context.Context, t *Table, existing object) (object, error) {
-	input, needs := t.evolve(existing)
+func foreignError(why string) error {
+	return fmt.Errorf("%s; change or delete the table, or set another glue.table", why)
+}
+
+// refusal returns why a table that needs these changes cannot show the files, or nil.
+func (c *Catalog) refusal(needs changes) error {
 	advice := "if you have edited its type, run `twgd apply`; otherwise change the column, or delete the table so that twgd creates it again"
 	if !c.Manage {
 		needs.conflicts, advice = append(needs.conflicts, needs.widened...), "change the column"
 	}
+	if len(needs.conflicts) == 0 {
+		return nil
+	}
+	return fmt.Errorf("column %s; %s", strings.Join(needs.conflicts, ", and "), advice)
+}
+
+func (c *Catalog) update(ctx context.Context, t *Table, existing object) (object, error) {
+	input, needs := t.evolve(existing)
+	if err := c.refusal(needs); err != nil {
+		return nil, err
+	}
 	switch {
-	case len(needs.conflicts) > 0:
-		return nil, fmt.Errorf("column %s; %s", strings.Join(needs.conflicts, ", and "), advice)
 	case len(needs.added)+len(needs.widened) == 0:
 		return existing, nil
 	case !c.Manage:
