@@ -31,19 +31,23 @@ var perNode = regexp.MustCompile(`^(` + strings.Join([]string{
 // laterDefaults has the default of each option that release 0.5.0 lacked, as `twgd config show` prints it. Such an
 // option is left out while it has that value, so that the digests of earlier releases stay valid.
 var laterDefaults = map[string]string{
-	"audit.time_share":            "0",
-	"decode.key.connector":        "",
-	"decode.key.nulls":            "keep",
-	"decode.value.connector":      "",
-	"decode.value.nulls":          "keep",
-	"sinks.iceberg.columns":       "all",
-	"decode.key.debezium_types":   "logical",
-	"decode.value.debezium_types": "logical",
-	"sinks.iceberg.overrides":     "[]",
-	"sinks.delta.overrides":       "[]",
-	"sinks.iceberg.retain":        "0s",
-	"sinks.delta.retain":          "0s",
-	"sinks.postgres.retain":       "0s",
+	"audit.time_share":             "0",
+	"decode.key.connector":         "",
+	"decode.key.nulls":             "keep",
+	"decode.value.connector":       "",
+	"decode.value.nulls":           "keep",
+	"sinks.iceberg.columns":        "all",
+	"decode.key.debezium_types":    "logical",
+	"decode.value.debezium_types":  "logical",
+	"sinks.iceberg.overrides":      "[]",
+	"sinks.delta.overrides":        "[]",
+	"sinks.iceberg.retain":         "0s",
+	"sinks.delta.retain":           "0s",
+	"sinks.postgres.retain":        "0s",
+	"sinks.heartbeat":              "0s",
+	"sinks.parquet.glue.use_types": "false",
+	"state.retain":                 "0s",
+	"tables.outcomes":              "",
 }
 
 // location matches the options whose URL has connection settings in its query.
