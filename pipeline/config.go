@@ -26,7 +26,7 @@ type Config struct {
 	Name         string                  `yaml:"id" auto:"name" pattern:"^[a-z0-9_-]{1,100}$" form:"up to 100 of a-z, 0-9, _ and -" example:"#orders" doc:"Identity under which the stream's data is stored. Another id is another stream."`
 	Source       SourceConfig            `yaml:"source" required:"set the source to read from" doc:"Source of the records; exactly one kind."`
 	Raw          RawConfig               `yaml:"raw" required:"configure the raw store, which holds records before offsets are committed" doc:"Durable store that receives every record first. A stream with one sink may have state instead."`
-	State        StateConfig             `yaml:"state" replaces:"raw" doc:"Alternative to raw, for a Kafka source and exactly one sink. Offsets are committed when that sink has the rows."`
+	State        StateConfig             `yaml:"state" replaces:"raw" doc:"Alternative to raw, for a Kafka or Pulsar source and exactly one sink. Offsets are committed when that sink has the rows."`
 	Ack          string                  `yaml:"ack" default:"batch" enum:"batch|record" doc:"batch gathers records before it stores and acknowledges them; record does both as soon as they arrive, at the cost of more writes."`
 	Budget       config.Size             `yaml:"budget" default:"64MiB" min:"1MiB" doc:"Maximum bytes in flight between the source and raw, across all partitions. Read-ahead uses up to a quarter."`
 	Contract     ContractConfig          `yaml:"contract" doc:"Guarantees made by the producers."`
@@ -148,6 +148,9 @@ func (s *Config) Complete(d *config.File, path, dataDir string) {
 	s.completeIDs()
 	if s.Sole() && s.Raw.To == "" {
 		s.Raw.To, s.Raw.Shared = s.State.To, s.State.Shared
+		if s.keepsCursors() {
+			s.Raw.Retain = cmp.Or(s.State.Retain, defaultStateRetention)
+		}
 		if d.Hidden(path + ".state.to") {
 			d.Hide(path + ".raw.to")
 		}
@@ -284,7 +287,10 @@ func deadline(roll time.Duration) config.Duration {
 type StateConfig struct {
 	To     config.Location `yaml:"to" required:"set the location of the stream's state" example:"file:///var/lib/twgd/state" doc:"A directory or a bucket, as in raw.to. It holds first offsets, schemas and the reject log, but no records."`
 	Shared bool            `yaml:"shared" default:"false" doc:"Set to true if every node mounts this directory."`
+	Retain config.Duration `yaml:"retain" default:"0s" example:"#7d" doc:"For Pulsar: how long the positions of messages are kept after they were read, if the sink has them; 0s means seven days. An audit or a recovery can read only these messages again."`
 }
+
+const defaultStateRetention = config.Duration(7 * 24 * time.Hour)
 
 // Sole reports whether the stream has no raw store, so that its only sink gates the source.
 func (s *Config) Sole() bool { return s.State.To != "" }
@@ -351,7 +357,10 @@ func (s *Config) RawOptions(bucket objstore.Bucket) raw.Options {
 // flush returns when a commit to raw is made.
 func (c *Config) flush() Flush {
 	f := c.Raw.Flush
-	if c.Sole() { // the lane gathers the rows
+	switch {
+	case c.keepsCursors(): // each commit stores a cursor
+		f.Age = max(f.Age, config.Duration(time.Second))
+	case c.Sole(): // the lane gathers the rows
 		return Flush{Bytes: 1 << 20, Records: f.Records}
 	}
 	if c.perRecord() { // records that arrive during a commit share the next one

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/config"
+	"github.com/stream-arrow/twgd/internal/cursored"
 	"github.com/stream-arrow/twgd/pipeline/dedup"
 	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sinks"
@@ -177,6 +178,9 @@ func (k *SinkConfig) check(d *config.File, path string) {
 // checkTyped refuses sinks with a column for each field if nothing says what the values are.
 func (s *Config) checkTyped(d *config.File, path string) {
 	for j, k := range s.Sinks {
+		if taker := ability.OfOptions(k.Options).TypeTaker; taker != nil && taker.TypesKey() != "" && !s.Decode.Value.InferFromTables {
+			d.Problem(fmt.Sprintf("%s.sinks[%d].%s.%s", path, j, k.Kind, taker.TypesKey()), config.Problem{Text: "needs decode.value.infer_from_tables: true"})
+		}
 		if k.Options == nil || !k.Options.Typed() || s.Decode.Value.Given() || d.Noted(path+".decode.value") {
 			continue
 		}
@@ -252,6 +256,9 @@ func (s *Config) checkDurability(d *config.File, path string) {
 	if s.Sole() {
 		s.checkSole(problem)
 	}
+	if s.State.Retain > 0 && !s.keepsCursors() {
+		problem("state.retain", "has an effect only with a Pulsar source; remove it")
+	}
 }
 
 func (s *Config) checkSole(problem func(key, text string)) {
@@ -261,7 +268,11 @@ func (s *Config) checkSole(problem func(key, text string)) {
 	} else if s.Sinks[0].relaxed {
 		problem("sinks[0].durable", "the only sink of a stream without raw must be durable, because offsets are committed once it has the rows")
 	}
-	if _, ok := s.Source.Options.(sources.Rereadable); !ok && s.Source.Options != nil {
+	if source, ok := s.Source.Options.(cursored.Source); ok {
+		if key, text := source.CheckRetention(); key != "" {
+			problem("source."+s.Source.Kind+"."+key, text)
+		}
+	} else if _, ok := s.Source.Options.(sources.Rereadable); !ok && s.Source.Options != nil {
 		why := "twgd numbers its records itself, so only raw knows the position that belongs to a sink's coverage"
 		if !sources.Describe(s.Source.Options).Traits.Replayable {
 			why = "it cannot deliver a record again after the sink has lost it"

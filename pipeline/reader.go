@@ -104,7 +104,8 @@ func (s *RawReader) SourceStore() sources.Store { return sourcestore.New(s.Bucke
 // the rest.
 func (s *RawReader) Audit(ctx context.Context, o audit.Options) (_ audit.Report, err error) {
 	o.Stream, o.Raw, o.Bucket, o.Window, o.Broker = s.Config.Name, s.Raw, s.Bucket, int64(s.Config.Recovery.Window), s.Config.Source.Options
-	o.Retains, o.RetainsFor, o.Reread = s.Config.Raw.Retains(), s.Config.Raw.shortestRetention(), s.Config.reread(s.Raw)
+	o.Retains, o.RetainsFor = s.Config.Raw.Retains(), s.Config.Raw.shortestRetention()
+	s.auditWithoutRaw(&o)
 	o.Source = s.auditedSource()
 	if decode := &s.Config.Decode; decode.Value.Given() {
 		o.Decode = decode.Values(s.Bucket, s.Config.Name)

@@ -103,7 +103,7 @@ func (o *openStream) owned(ctx context.Context) map[record.Partition]record.Span
 		return o.extents(ctx)
 	}
 	owned := o.raw.Owned()
-	if o.relay != nil { // the chains are empty
+	if o.relay != nil { // the chains have no records, and may be empty
 		for p := range owned {
 			if given, ok := o.lanes[0].Given(p); ok {
 				owned[p] = given

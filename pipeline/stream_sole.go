@@ -6,9 +6,13 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/cursored"
+	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/audit"
 	"github.com/stream-arrow/twgd/pipeline/internal/relay"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
+	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/raw"
 	"github.com/stream-arrow/twgd/sources"
@@ -36,12 +40,12 @@ func (o *openStream) gate() Gate {
 
 // openRelay prepares a stream without raw. Records that the source has deleted go to the reject log.
 func (s *Stream) openRelay(o *openStream) error {
-	source, ok := s.cfg.Source.Options.(sources.Rereadable)
-	if !ok || len(s.cfg.Sinks) != 1 {
+	source, rereadable := s.cfg.Source.Options.(sources.Rereadable)
+	if !rereadable && !s.cfg.keepsCursors() || len(s.cfg.Sinks) != 1 {
 		return fmt.Errorf("stream %s %w to start: without raw it needs exactly one sink, and a source that can be read again", s.cfg.Name, ErrRefused)
 	}
 	sink := s.cfg.Sinks[0].Name
-	o.relay = relay.New(o.raw, &relay.Reader{Source: source, Raw: o.raw, Client: s.opt.client(), Lost: func(ctx context.Context, gap *record.Batch) error {
+	lost := func(ctx context.Context, gap *record.Batch) error {
 		e := rejects.Entry{Partition: gap.Partition, Span: gap.Span(), Sink: sink, Reason: rejects.Gap, Detail: gap.Gap, At: time.Now()}
 		if err := o.rejects.writer.Append(ctx, []rejects.Entry{e}); err != nil {
 			return fmt.Errorf("recording a gap: %w", err)
@@ -49,14 +53,43 @@ func (s *Stream) openRelay(o *openStream) error {
 		o.rejects.index.Add(e)
 		s.log.Error("the source no longer has records that the sink lacks; recorded as a gap", "sink", sink, "partition", gap.Partition.String(), "offsets", e.Span.String())
 		return nil
-	}})
+	}
+	if rereadable {
+		o.relay = relay.New(o.raw, &relay.Reader{Source: source, Raw: o.raw, Client: s.opt.client(), Lost: lost})
+		return nil
+	}
+	journal := s.cfg.journal(o.bucket, o.raw, s.opt.client())
+	journal.Lost = lost
+	o.relay = relay.NewNumbered(journal)
 	return nil
+}
+
+// keepsCursors reports whether the stream has no raw store, and reads its source again from the cursors in its state.
+func (s *Config) keepsCursors() bool {
+	_, ok := s.Source.Options.(cursored.Source)
+	return ok && s.Sole()
+}
+
+// journal returns the cursors of a stream for which keepsCursors is true.
+func (s *Config) journal(bucket objstore.Bucket, state *raw.Store, client string) *relay.Journal {
+	schemas := schema.NewEmbedded(bucket, s.Name) // the first read has stored them
+	deps := sources.Deps{Client: client, Schema: func(_ context.Context, text string) (record.Header, error) {
+		h, err := schemas.Header(text)
+		if err != nil {
+			err = fmt.Errorf("%w: %w", sources.ErrSchemaRefused, err)
+		}
+		return h, err
+	}}
+	return &relay.Journal{State: state, Source: s.Source.Options.(cursored.Source), Deps: deps}
 }
 
 // replayable returns what `twgd recover` reads.
 func (s *Stream) replayable(o *openStream) sinks.Raw {
-	if o.relay == nil {
+	switch {
+	case o.relay == nil:
 		return o.raw
+	case s.cfg.keepsCursors():
+		return relay.Retained{Relay: o.relay, Log: s.cfg.journal(o.bucket, o.raw, s.opt.client()).Log}
 	}
 	return relay.Retained{Relay: o.relay, Log: s.cfg.sourceLog(o.raw)}
 }
@@ -72,16 +105,26 @@ func (s *Config) sourceLog(store *raw.Store) func(context.Context, record.Partit
 	}
 }
 
-// reread returns how an audit reads the source, or nil if the stream has raw.
-func (s *Config) reread(store *raw.Store) func(context.Context, record.Partition, record.Span, func(*record.Batch) error) error {
-	source, ok := s.Source.Options.(sources.Rereadable)
-	if !ok || !s.Sole() {
-		return nil
-	}
-	r := relay.Reader{Source: source, Raw: store, Client: "twgd-audit", Lost: func(_ context.Context, gap *record.Batch) error {
+// auditWithoutRaw makes an audit read the source in place of raw, if the stream has none.
+func (s *RawReader) auditWithoutRaw(o *audit.Options) {
+	const client = "twgd-audit"
+	lost := func(_ context.Context, gap *record.Batch) error {
 		return fmt.Errorf("the source deleted offsets %v during the audit", gap.Span())
-	}}
-	return r.Read
+	}
+	source, rereadable := s.Config.Source.Options.(sources.Rereadable)
+	switch {
+	case s.Config.keepsCursors():
+		journal := s.Config.journal(s.Bucket, s.Raw, client)
+		journal.Lost = func(ctx context.Context, gap *record.Batch) error {
+			if gap.Gap != relay.Deleted { // it was recorded when it was first read
+				return nil
+			}
+			return lost(ctx, gap)
+		}
+		o.Broker, o.Reread = journal, journal.Read
+	case rereadable && s.Config.Sole():
+		o.Reread = (&relay.Reader{Source: source, Raw: s.Raw, Client: client, Lost: lost}).Read
+	}
 }
 
 // NeedsRaw returns an error if the stream has no raw store for a command to read.

@@ -48,6 +48,9 @@ type Start struct {
 	Stored bool
 	// Cursor is that of the last stored batch, for a Numbered source.
 	Cursor string
+	// Unconfirmed is true if records before Cursor may not be durable yet, as in a stream without raw. The source
+	// must not acknowledge them until Commit names their offsets.
+	Unconfirmed bool
 }
 
 // Source reads one stream. One goroutine calls Next. The other methods may be called from other

@@ -54,6 +54,7 @@ type Facts struct {
 	untraced   []string // see forget.UntracedWarning
 
 	Sole          bool // the stream has no raw store
+	SoleNumbered  bool // and twgd numbers its records, so the source's range ends with what was read
 	Rows          bool // rows were counted
 	Values        bool // values were compared
 	SourceSkipped bool

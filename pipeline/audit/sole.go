@@ -59,7 +59,7 @@ func (a *auditor) logs(ctx context.Context) map[record.Partition]record.Span {
 // useSource sets the chains of a stream without raw. The sink has been read, so the source is asked
 // again: its logs must not end before the sink's coverage.
 func (a *auditor) useSource(ctx context.Context) {
-	a.facts.Sole = true
+	a.facts.Sole, a.facts.SoleNumbered = true, a.Source.Read == nil && a.Source.Review != nil
 	logs := a.logs(ctx)
 	for i := range a.facts.Partitions {
 		f := &a.facts.Partitions[i]
@@ -80,6 +80,7 @@ func (a *auditor) useSource(ctx context.Context) {
 func soleChain(c Chain, log *record.Span, h *Holding, files bool) Chain {
 	written := h.Coverage.Clone()
 	written.Union(h.Noted)
+	c.Next = c.Genesis // a chain of cursors is ahead of the sink
 	if spans := written.Spans(); len(spans) > 0 {
 		c.Next = max(c.Next, spans[len(spans)-1].To)
 	}
@@ -119,6 +120,9 @@ func (j *judge) soleNotes() {
 		if f.Chain != nil {
 			expired += f.Chain.Expired
 		}
+	}
+	if j.facts.SoleNumbered {
+		j.note("messages that twgd has not read yet have no offsets, and are not counted as unread; `twgd status` shows the lag")
 	}
 	if j.report.Sole = j.facts.Sole; expired > 0 {
 		j.note("%d older offsets are no longer in the source; only the sink's recorded coverage was checked for them", expired)

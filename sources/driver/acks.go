@@ -18,7 +18,7 @@ type pendingPiece struct {
 	done func(stored bool) // may be nil
 }
 
-// start sets the position that raw had when the assignment began.
+// start sets the position that was durable when the assignment began.
 func (a *acks) start(next int64) { a.durable = next }
 
 // add notes a piece that ends at next.

@@ -50,6 +50,8 @@ type source struct {
 	mu      sync.Mutex
 	listed  bool // Logs has succeeded
 	workers map[Log]*worker
+	// committed has the last position of each partition. A later assignment needs it, because it is not committed again.
+	committed map[record.Partition]int64
 }
 
 // New returns the source for an Origin. It does not connect.
@@ -67,7 +69,7 @@ func New(origin Origin, opt Options, deps sources.Deps) sources.Source {
 	}
 	queue, _ := deps.Leases.(leaseQueue)
 	return &source{origin: origin, opt: opt, deps: deps, leaseQueue: queue, pacer: flow.Pacer{Rate: opt.Rate},
-		stop: func() {}, closed: make(chan struct{}), workers: map[Log]*worker{}}
+		stop: func() {}, closed: make(chan struct{}), workers: map[Log]*worker{}, committed: map[record.Partition]int64{}}
 }
 
 func (s *source) Traits() sources.Traits { return s.opt.Traits }
@@ -202,6 +204,9 @@ func (s *source) Rejoin() {
 
 func (s *source) Commit(_ context.Context, positions []sources.Position) error {
 	for _, pos := range positions {
+		s.mu.Lock()
+		s.committed[pos.Partition] = max(s.committed[pos.Partition], pos.Next)
+		s.mu.Unlock()
 		if a := s.assignmentOf(pos.Partition); a != nil {
 			a.acks.stored(pos.Next)
 		}

@@ -71,6 +71,19 @@ func (w *worker) run(life context.Context) {
 	}
 }
 
+// begin makes an assignment the current one, and tells it what is durable.
+func (w *worker) begin(a *assignment, start sources.Start) {
+	s := w.source
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if start.Unconfirmed {
+		a.acks.start(s.committed[a.partition])
+	} else {
+		a.acks.start(start.Next)
+	}
+	w.current.Store(a)
+}
+
 // assign runs one assignment while owned lasts, and returns why it ended.
 func (w *worker) assign(life, owned context.Context) error {
 	s := w.source
@@ -87,8 +100,7 @@ func (w *worker) assign(life, owned context.Context) error {
 		a.partition = w.partition
 	}
 	a.final.Store(-1)
-	a.acks.start(start.Next)
-	w.current.Store(a)
+	w.begin(a, start)
 	s.queue.send(sources.Assigned{Partitions: []sources.Assignment{{Partition: a.partition, Epoch: a.epoch, Next: a.next}}})
 	reader := a.read(ctx)
 

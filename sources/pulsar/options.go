@@ -8,7 +8,9 @@ package pulsar
 import (
 	"context"
 	"errors"
+	"maps"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -21,20 +23,21 @@ import (
 
 // Config is the section source.pulsar of a stream's configuration. Package config explains the tags.
 type Config struct {
-	URL          string          `yaml:"url" required:"set the service URL of a broker or proxy" example:"pulsar://localhost:6650" doc:"Service URL: pulsar://host:6650, or pulsar+ssl://host:6651 for TLS. Separate several hosts with commas."`
-	ListenerName string          `yaml:"listener_name" default:"" doc:"Advertised listener whose addresses the brokers return in lookups (listenerName). If empty, they choose it."`
-	Namespace    string          `yaml:"namespace" default:"public/default" doc:"Tenant and namespace of topics_regex, and of topics given by their short name."`
-	Topics       []string        `yaml:"topics" example:"[orders]" doc:"Topics to read, such as orders or persistent://tenant/namespace/orders."`
-	TopicsRegex  string          `yaml:"topics_regex" default:"" doc:"Alternative to topics: an unanchored regular expression (RE2) for the short names in namespace."`
-	Subscription string          `yaml:"subscription" default:"" example:"twgd" doc:"Exclusive subscription that retains messages until raw has stored them. If empty, twgd is a reader, and only the topic's retention policy keeps messages."`
-	KeyValue     string          `yaml:"key_value" default:"whole" enum:"whole|split" doc:"Form of KEY_VALUE messages, and of Avro values with a read offset. whole: the record has the message's own key and payload, which its schema does not decode. split: it has the key and the value inside them. The default is split in version 2, and in a stream that decodes by Pulsar's schemas and has no sink that takes bytes."`
-	Prefetch     int             `yaml:"prefetch" default:"1000" min:"1" max:"100000" doc:"Maximum messages requested ahead for each partition (receiverQueueSize). Fewer are requested if they would exceed the stream's memory budget."`
-	Discover     config.Duration `yaml:"discover" default:"30s" min:"100ms" max:"24h" doc:"How often to look for new partitions and matching topics."`
-	RateLimit    int             `yaml:"rate_limit" default:"0" min:"0" doc:"Maximum records per second on each node. 0 means no limit."`
-	Token        string          `yaml:"token" default:"" secret:"true" doc:"Authentication token (JWT)."`
-	TokenFile    string          `yaml:"token_file" default:"" doc:"Alternative to token: a file that is reread whenever the broker asks for the token."`
-	OAuth2       OAuth2Config    `yaml:"oauth2" doc:"Alternative to token: the OAuth 2.0 client credentials flow."`
-	TLS          TLSConfig       `yaml:"tls" doc:"Certificates for a pulsar+ssl URL."`
+	URL          string             `yaml:"url" required:"set the service URL of a broker or proxy" example:"pulsar://localhost:6650" doc:"Service URL: pulsar://host:6650, or pulsar+ssl://host:6651 for TLS. Separate several hosts with commas."`
+	ListenerName string             `yaml:"listener_name" default:"" doc:"Advertised listener whose addresses the brokers return in lookups (listenerName). If empty, they choose it."`
+	Namespace    string             `yaml:"namespace" default:"public/default" doc:"Tenant and namespace of topics_regex, and of topics given by their short name."`
+	Topics       []string           `yaml:"topics" example:"[orders]" doc:"Topics to read, such as orders or persistent://tenant/namespace/orders."`
+	TopicsRegex  string             `yaml:"topics_regex" default:"" doc:"Alternative to topics: an unanchored regular expression (RE2) for the short names in namespace."`
+	Partitions   map[string][]int32 `yaml:"partitions" example:"#{orders: [0, 2]}" doc:"The partitions to read, by the short name of their topic. All partitions of other topics are read."`
+	Subscription string             `yaml:"subscription" default:"" example:"twgd" doc:"Exclusive subscription that retains messages until raw, or the sink of a stream without raw, has stored them. If empty, twgd is a reader, and only the topic's retention policy keeps messages."`
+	KeyValue     string             `yaml:"key_value" default:"whole" enum:"whole|split" doc:"Form of KEY_VALUE messages, and of Avro values with a read offset. whole: the record has the message's own key and payload, which its schema does not decode. split: it has the key and the value inside them. The default is split in version 2, and in a stream that decodes by Pulsar's schemas and has no sink that takes bytes."`
+	Prefetch     int                `yaml:"prefetch" default:"1000" min:"1" max:"100000" doc:"Maximum messages requested ahead for each partition (receiverQueueSize). Fewer are requested if they would exceed the stream's memory budget."`
+	Discover     config.Duration    `yaml:"discover" default:"30s" min:"100ms" max:"24h" doc:"How often to look for new partitions and matching topics."`
+	RateLimit    int                `yaml:"rate_limit" default:"0" min:"0" doc:"Maximum records per second on each node. 0 means no limit."`
+	Token        string             `yaml:"token" default:"" secret:"true" doc:"Authentication token (JWT)."`
+	TokenFile    string             `yaml:"token_file" default:"" doc:"Alternative to token: a file that is reread whenever the broker asks for the token."`
+	OAuth2       OAuth2Config       `yaml:"oauth2" doc:"Alternative to token: the OAuth 2.0 client credentials flow."`
+	TLS          TLSConfig          `yaml:"tls" doc:"Certificates for a pulsar+ssl URL."`
 }
 
 // OAuth2Config configures the client credentials flow.
@@ -51,6 +54,36 @@ func (c *Config) connection() pulsarconn.Options {
 func (c *Config) Check(report sources.Report) {
 	c.connection().Check(report)
 	c.checkTopics(report)
+	c.checkPartitions(report)
+}
+
+func (c *Config) checkPartitions(report sources.Report) {
+	for _, topic := range slices.Sorted(maps.Keys(c.Partitions)) {
+		key, numbers := "partitions."+topic, c.Partitions[topic]
+		switch {
+		case !c.names(topic):
+			report(key, "", "neither topics nor topics_regex has a topic with this short name")
+		case len(numbers) == 0:
+			report(key, "", "list at least one partition")
+		}
+		for i, n := range numbers {
+			if n < 0 || slices.Contains(numbers[:i], n) {
+				report(key+"["+strconv.Itoa(i)+"]", strconv.Itoa(int(n)), "partition numbers must be unique and not negative")
+			}
+		}
+	}
+}
+
+// names reports whether the stream reads a topic with this short name, if there is one.
+func (c *Config) names(short string) bool {
+	if c.TopicsRegex != "" {
+		matches, err := regexp.MatchString(c.TopicsRegex, short)
+		return matches || err != nil // checkTopics reports the error
+	}
+	return slices.ContainsFunc(c.Topics, func(text string) bool {
+		t, _ := pulsarconn.ParseTopic(text, c.Namespace)
+		return t.Name == short
+	})
 }
 
 func (c *Config) checkTopics(report sources.Report) {

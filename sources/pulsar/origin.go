@@ -118,7 +118,7 @@ func (o *origin) temporaryName() string {
 	return o.prefix + "-reader-" + rand.Text()[:12]
 }
 
-// probe attaches to the first partition of each topic, without creating or moving anything.
+// probe attaches to the first partition of each topic and to all chosen ones, without creating or moving anything.
 func (o *origin) probe(ctx context.Context) error {
 	all, err := o.list(ctx)
 	if err != nil {
@@ -127,11 +127,14 @@ func (o *origin) probe(ctx context.Context) error {
 	var errs []error
 	tried := map[pulsarconn.Topic]bool{}
 	for _, p := range all {
-		if tried[p.topic] {
+		chosen := o.config.Partitions[p.topic.Name] != nil
+		if tried[p.topic] && !chosen {
 			continue
 		}
 		tried[p.topic] = true
-		if err := o.tryAttach(ctx, p); err != nil {
+		if err := o.tryAttach(ctx, p); err != nil && chosen {
+			errs = append(errs, fmt.Errorf("%s: %w", p, explain(err)))
+		} else if err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", p.topic, explain(err)))
 		}
 	}

@@ -27,7 +27,7 @@ type reader struct {
 	subscription *subscription
 	feed         *feed
 	prelude      *prelude     // is read first; usually nil
-	until        *cursor      // where a review ends; nil in a stream
+	until        *cursor      // where a review or a second read ends; nil in a stream
 	forms        *storedForms // nil in a stream
 	past         bool         // a message after until has arrived
 	schemas      schemas
@@ -154,6 +154,7 @@ func (r *reader) collect(ctx context.Context) (piece driver.Piece, jumped bool, 
 			continue
 		}
 		if r.until != nil && !r.until.covers(&m) {
+			r.putBack(m)
 			r.past = true
 			break
 		}

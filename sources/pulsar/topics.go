@@ -30,9 +30,35 @@ func (p partition) String() string {
 	return p.topic.String()
 }
 
-// list returns the partitions to read. A configured topic that is missing or forbidden is listed
+// list returns the partitions to read.
+func (c *Config) list(ctx context.Context, conn *pulsarconn.Conn) ([]partition, error) {
+	all, err := c.discover(ctx, conn)
+	return selected(all, c.Partitions), err
+}
+
+// selected replaces the partitions of some topics with the chosen ones. One that does not exist is listed too, so that
+// it is reported as blocked.
+func selected(all []partition, chosen map[string][]int32) (out []partition) {
+	replaced := map[pulsarconn.Topic]bool{}
+	for _, p := range all {
+		numbers, restricted := chosen[p.topic.Name]
+		if !restricted {
+			out = append(out, p)
+		}
+		if !restricted || replaced[p.topic] {
+			continue
+		}
+		replaced[p.topic] = true
+		for _, number := range numbers {
+			out = append(out, partition{p.topic, number, p.partitioned || number > 0})
+		}
+	}
+	return out
+}
+
+// discover returns all partitions of the topics to read. A configured topic that is missing or forbidden is listed
 // with one partition, so that it is reported as blocked while the others are read.
-func (c *Config) list(ctx context.Context, conn *pulsarconn.Conn) (all []partition, err error) {
+func (c *Config) discover(ctx context.Context, conn *pulsarconn.Conn) (all []partition, err error) {
 	if c.TopicsRegex != "" {
 		pattern, err := regexp.Compile(c.TopicsRegex)
 		if err != nil {

@@ -10,7 +10,8 @@ type AuditReport struct {
 	Verdict    string
 	Findings   []AuditFinding
 	Partitions []struct {
-		Sinks []struct {
+		Broker *struct{ From, To int64 }
+		Sinks  []struct {
 			Name    string
 			LeftOut map[string]int64 `json:"left_out"`
 		}

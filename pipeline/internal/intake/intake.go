@@ -225,7 +225,8 @@ func (s *Intake) startOf(ctx context.Context, p record.Partition, genesis func(c
 			if next, ok := s.ingest.accepted.Load(chain); ok && next == head.Next {
 				head.LeaderEpoch = -1
 			}
-			return sources.Start{Partition: chain, Next: head.Next, LeaderEpoch: head.LeaderEpoch, Stored: head.Next > head.Genesis, Cursor: cursor}, nil
+			return sources.Start{Partition: chain, Next: head.Next, LeaderEpoch: head.LeaderEpoch, Stored: head.Next > head.Genesis, Cursor: cursor,
+				Unconfirmed: s.opt.Gate != nil && s.ingest.traits.Numbered}, nil
 		}
 		if ctx.Err() == nil && s.ingest.startFailures.set(p, err) {
 			s.opt.Log.Error("reading a partition's start offset from raw failed; retrying", "partition", p.String(), "error", err)

@@ -18,6 +18,11 @@ type truncatable interface {
 	Truncated(p record.Partition, head sinks.Head) (bool, error)
 }
 
+// cursorKeeper is implemented by a Gate that has the cursors of batches, but not their records.
+type cursorKeeper interface {
+	Cursor(ctx context.Context, p record.Partition, head sinks.Head) (string, error)
+}
+
 // beginNumbered opens the newest chain of p. If its end was cut off, it starts the next generation:
 // sinks may cover the lost offsets, and would skip new records that got them.
 func (s *Intake) beginNumbered(ctx context.Context, p record.Partition, genesis func(context.Context) (int64, error)) (record.Partition, sinks.Head, error) {
@@ -66,7 +71,13 @@ func readTail(ctx context.Context, raw sinks.Raw, p record.Partition, n int64, f
 
 // position returns where an open chain continues. Options.Started may have extended it.
 func (s *Intake) position(ctx context.Context, p record.Partition) (head sinks.Head, cursor string, err error) {
-	if head, err = s.opt.Raw.Head(ctx, p); err == nil {
+	head, err = s.opt.Raw.Head(ctx, p)
+	if err != nil {
+		return head, "", err
+	}
+	if keeper, ok := s.opt.Gate.(cursorKeeper); ok {
+		cursor, err = keeper.Cursor(ctx, p, head)
+	} else {
 		cursor, err = Cursor(ctx, s.opt.Raw, p)
 	}
 	return head, cursor, err

@@ -5,13 +5,14 @@
 // store without records keeps the first offsets, the owners and the states of file sinks.
 //
 // Batches are not kept until they are durable, since that would limit a file to the memory budget. The
-// lane rereads them over a separate connection.
+// lane rereads them over a separate connection. If twgd numbers the source's records, that needs a Journal.
 package relay
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
@@ -22,17 +23,24 @@ import (
 
 // Relay implements sinks.Raw for the intake, and lane.Raw for the lane.
 type Relay struct {
-	state  *raw.Store
-	source *Reader
-	lane   *lane.Lane
-	moved  chan struct{}
+	state   *raw.Store
+	read    func(context.Context, record.Partition, record.Span, func(*record.Batch) error) error
+	lost    func(ctx context.Context, gap *record.Batch) error
+	journal *Journal // nil if the offsets are the source's own
+	lane    *lane.Lane
+	moved   chan struct{}
 }
 
 var _ sinks.Raw = (*Relay)(nil)
 
 // New returns a relay that is ready once Attach has been called.
 func New(state *raw.Store, source *Reader) *Relay {
-	return &Relay{state: state, source: source, moved: make(chan struct{}, 1)}
+	return &Relay{state: state, read: source.Read, lost: source.Lost, moved: make(chan struct{}, 1)}
+}
+
+// NewNumbered is New for a source whose records twgd numbers.
+func NewNumbered(j *Journal) *Relay {
+	return &Relay{state: j.State, read: j.Read, lost: j.Lost, journal: j, moved: make(chan struct{}, 1)}
 }
 
 // Attach sets the lane, which must have the relay as its Raw and Notify as its Moved.
@@ -70,10 +78,14 @@ func (r *Relay) Begin(ctx context.Context, p record.Partition, genesis func(cont
 	if err != nil {
 		return head, err
 	}
-	return extended(ctx, head, p, covered, r.lane.Ranges())
+	written, err := extended(ctx, head, p, covered, r.lane.Ranges())
+	if err == nil && r.journal != nil && written.Next > head.Next {
+		err = fmt.Errorf("the sink has offsets up to %d, but the state has cursors only up to %d; restore the latest copy of the state", written.Next, head.Next)
+	}
+	return written, err
 }
 
-// extended moves the head of an empty chain to the end of what a sink covers or has reserved.
+// extended moves the head of a chain to the end of what a sink covers or has reserved.
 func extended(ctx context.Context, head sinks.Head, p record.Partition, covered record.SpanSet, ranges sinks.FileRanges) (sinks.Head, error) {
 	if spans := covered.Spans(); len(spans) > 0 {
 		head.Next = max(head.Next, spans[len(spans)-1].To)
@@ -90,7 +102,23 @@ func extended(ctx context.Context, head sinks.Head, p record.Partition, covered 
 const fenceEvery = time.Second
 
 // Append returns when the lane has the batches. They are not durable yet; see Durable.
-func (r *Relay) Append(ctx context.Context, p record.Partition, batches []*record.Batch) (out sinks.Stored, err error) {
+func (r *Relay) Append(ctx context.Context, p record.Partition, batches []*record.Batch) (sinks.Stored, error) {
+	if r.journal == nil {
+		return r.putAll(ctx, p, batches)
+	}
+	noted, err := r.journal.note(ctx, p, batches)
+	if err != nil || !noted.Ours || noted.LeaderEpoch != batches[0].LeaderEpoch {
+		return noted, err
+	}
+	// If the lane does not get all that the journal has, the result or that of the retry is not ours. The intake then
+	// assigns the partition again, and the lane rereads the rest.
+	batches = slices.DeleteFunc(slices.Clone(batches), func(b *record.Batch) bool { return b.Next > noted.Next })
+	given, err := r.putAll(ctx, p, batches)
+	noted.Lost, noted.Ours = given.Lost, given.Ours && given.Next == noted.Next
+	return noted, err
+}
+
+func (r *Relay) putAll(ctx context.Context, p record.Partition, batches []*record.Batch) (out sinks.Stored, err error) {
 	given, _ := r.lane.Given(p)
 	out.Head = sinks.Head{Genesis: given.From, Last: batches[0].First, LeaderEpoch: -1}
 	for _, b := range batches {
@@ -114,7 +142,7 @@ var errFenced = errors.New("another node has taken over the partition")
 
 func (r *Relay) put(ctx context.Context, b *record.Batch) (next int64, taken bool, err error) {
 	if b.Gap != "" {
-		if err := r.source.Lost(ctx, b); err != nil {
+		if err := r.lost(ctx, b); err != nil {
 			return 0, false, err
 		}
 	}
@@ -131,6 +159,9 @@ func (r *Relay) put(ctx context.Context, b *record.Batch) (next int64, taken boo
 
 // Skip records the offsets from the head up to to as a gap, and waits until the sink covers them.
 func (r *Relay) Skip(ctx context.Context, p record.Partition, to int64, reason string) (sinks.Stored, error) {
+	if r.journal != nil {
+		return sinks.Stored{}, fmt.Errorf("%v cannot skip offsets, because they are not those of the source", p)
+	}
 	head, err := r.Head(ctx, p)
 	if err != nil {
 		return sinks.Stored{}, err
@@ -150,9 +181,10 @@ func (r *Relay) Skip(ctx context.Context, p record.Partition, to int64, reason s
 }
 
 // Head returns the end of what the lane was given or, if another node reads p, of the sink's coverage.
+// With a journal, it returns the end of that.
 func (r *Relay) Head(ctx context.Context, p record.Partition) (sinks.Head, error) {
 	head, err := r.state.Head(ctx, p)
-	if err != nil {
+	if err != nil || r.journal != nil {
 		return head, err
 	}
 	if given, ok := r.lane.Given(p); ok {
@@ -168,7 +200,15 @@ func (r *Relay) Head(ctx context.Context, p record.Partition) (sinks.Head, error
 
 // Read reads the source.
 func (r *Relay) Read(ctx context.Context, p record.Partition, s record.Span, f func(*record.Batch) error) error {
-	return r.source.Read(ctx, p, s, f)
+	return r.read(ctx, p, s, f)
+}
+
+// Cursor returns the source's cursor at a head, without reading the source.
+func (r *Relay) Cursor(ctx context.Context, p record.Partition, head sinks.Head) (string, error) {
+	if head.Next == head.Genesis {
+		return "", nil
+	}
+	return r.state.Cursor(ctx, p, head)
 }
 
 // Written always returns false: the time at which an offset was first read is not stored.

@@ -163,6 +163,8 @@ func TestUnsoundDeliveryIsRefused(t *testing.T) {
 		kafka + state + `dedup: {mode: drop}, contract: {unique: true}, ` + one:          "drop requires raw",
 		`source: {http: {listen: "127.0.0.1:8080"}}, ` + state + one:                     "cannot deliver a record again",
 		`source: {files: {from: "file:///in"}}, ` + state + one:                          "numbers its records",
+		`source: {pulsar: {url: "pulsar://localhost", topics: [a]}}, ` + state + one:     "pulsar.subscription: required in a stream without raw",
+		kafka + `state: {to: "file:///state", retain: 1d}, ` + one:                       "has an effect only with a Pulsar source",
 		kafka + state + one + "}]\nnode: {mode: recovery} #":                             "a recovery node backfills from raw",
 	} {
 		file := filepath.Join(t.TempDir(), "twgd.yaml")
