@@ -24,8 +24,8 @@ type Source interface {
 // Reader reads one partition again. One goroutine uses it.
 type Reader interface {
 	// Through returns the next records, up to and including the one that a cursor names, without their offsets. If the
-	// origin has deleted some, it returns the others, which are the last ones.
-	Through(ctx context.Context, cursor string) ([]record.Record, error)
+	// origin has deleted some, it returns the others, which are the last ones. Of more than most, it also returns the last ones.
+	Through(ctx context.Context, cursor string, most int) ([]record.Record, error)
 
 	Close() error
 }

@@ -61,7 +61,7 @@ type rereader struct {
 }
 
 // Through ignores the reader's gaps, because the caller knows how many records there were.
-func (r *rereader) Through(ctx context.Context, text string) (records []sources.Record, _ error) {
+func (r *rereader) Through(ctx context.Context, text string, most int) (records []sources.Record, _ error) {
 	last, err := parseCursor(text, r.partition.topic)
 	if err != nil {
 		return nil, err
@@ -82,6 +82,7 @@ func (r *rereader) Through(ctx context.Context, text string) (records []sources.
 			piece.Done(true)
 		}
 		records, ended = append(records, piece.Records...), piece.End
+		records = slices.Delete(records, 0, max(len(records)-most, 0))
 	}
 	r.exhausted = !r.past
 	if len(records) > 0 && (r.cursor.At != last.At || r.cursor.Batch != last.Batch) {

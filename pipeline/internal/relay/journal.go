@@ -38,57 +38,66 @@ func (j *Journal) note(ctx context.Context, p record.Partition, batches []*recor
 // errEnough ends a walk early.
 var errEnough = errors.New("enough")
 
-// commits returns the commits that overlap a span, and the cursor before the first. That is empty if retention has
-// deleted it, or if the chain begins there.
-func (j *Journal) commits(ctx context.Context, p record.Partition, s record.Span) (all []raw.Commit, before string, _ error) {
-	err := j.State.Commits(ctx, p, s.From, func(c raw.Commit) error {
-		all = append(all, c)
-		if c.Next >= s.To {
-			return errEnough
-		}
-		return nil
-	})
-	if err != nil && !errors.Is(err, errEnough) || len(all) == 0 {
-		return nil, "", err
-	}
-	head, err := j.State.Head(ctx, p)
-	if err == nil && all[0].First > head.Genesis {
-		before, err = j.State.Cursor(ctx, p, sinks.Head{Next: all[0].First})
-	}
-	return all, before, err
-}
-
 // walk calls f with each commit that overlaps a span, and with those of its records that the source still has.
-func (j *Journal) walk(ctx context.Context, p record.Partition, s record.Span, f func(raw.Commit, []record.Record) error) (err error) {
-	all, before, err := j.commits(ctx, p, s)
-	if err != nil || len(all) == 0 {
+// f may return errEnough.
+func (j *Journal) walk(ctx context.Context, p record.Partition, s record.Span, f func(raw.Commit, []record.Record) error) error {
+	head, err := j.State.Head(ctx, p)
+	if err != nil || s.Empty() {
 		return err
 	}
-	reader, err := j.Source.ReadAgain(ctx, j.Deps, p, before)
-	if err != nil {
-		return fmt.Errorf("rereading %v from the source: %w", s, err)
-	}
-	defer reader.Close()
-	for i, c := range all {
-		records, err := reader.Through(ctx, c.Cursor)
+	var reader cursored.Reader
+	err = j.State.Commits(ctx, p, s.From, func(c raw.Commit) (err error) {
+		if reader == nil {
+			reader, err = j.openAt(ctx, p, c.First, head.Genesis)
+		}
+		var records []record.Record
+		if err == nil {
+			records, err = recordsOf(ctx, reader, c, c.First == head.Genesis && c.First > 0)
+		}
 		if err != nil {
-			return fmt.Errorf("rereading %v from the source: %w", s, err)
+			return fmt.Errorf("rereading %v of %v from the source: %w", s, p, err)
 		}
-		surplus := len(records) - int(c.Next-c.First)
-		switch {
-		case c.Gap != "":
-			records = nil
-		case surplus > 0 && i == 0 && before == "" && c.First > 0: // they belong to commits that have expired
-			records = records[surplus:]
-		case surplus > 0:
-			return fmt.Errorf("the source now has %d records for the offsets %v of %v", len(records), record.Span{From: c.First, To: c.Next}, p)
-		}
-		number(records, c.Next)
-		if err := f(c, records); err != nil {
+		if err := f(c, records); err != nil || c.Next < s.To {
 			return err
 		}
+		return errEnough
+	})
+	if reader != nil {
+		_ = reader.Close() // it has acknowledged nothing
 	}
-	return nil
+	if errors.Is(err, errEnough) {
+		return nil
+	}
+	return err
+}
+
+// openAt starts reading at the first offset of a commit. The first commit of a chain has no cursor before it, so it is read
+// from the source's oldest record.
+func (j *Journal) openAt(ctx context.Context, p record.Partition, first, genesis int64) (_ cursored.Reader, err error) {
+	var before string
+	if first > genesis {
+		before, err = j.State.Cursor(ctx, p, sinks.Head{Next: first})
+	}
+	if err != nil {
+		return nil, err
+	}
+	return j.Source.ReadAgain(ctx, j.Deps, p, before)
+}
+
+// recordsOf reads and numbers the records of a commit. afterExpired says that those of expired commits may precede them.
+func recordsOf(ctx context.Context, reader cursored.Reader, c raw.Commit, afterExpired bool) ([]record.Record, error) {
+	offsets := int(c.Next - c.First)
+	records, err := reader.Through(ctx, c.Cursor, offsets+1)
+	switch {
+	case err != nil || c.Gap != "":
+		return nil, err
+	case len(records) > offsets && afterExpired:
+		records = records[1:]
+	case len(records) > offsets:
+		return nil, fmt.Errorf("it now has more records for the offsets %v than at first", record.Span{From: c.First, To: c.Next})
+	}
+	number(records, c.Next)
+	return records, nil
 }
 
 // number gives records the last offsets before next, and the other fields that a numbered source sets.
@@ -101,9 +110,6 @@ func number(records []record.Record, next int64) {
 
 // Read calls f with the batches of a span, as sinks.Raw describes it.
 func (j *Journal) Read(ctx context.Context, p record.Partition, s record.Span, f func(*record.Batch) error) error {
-	if s.Empty() {
-		return nil
-	}
 	pass := func(b *record.Batch) error {
 		if b.Span().Empty() || !b.Span().Overlaps(s) {
 			return nil
@@ -130,23 +136,28 @@ func (j *Journal) Read(ctx context.Context, p record.Partition, s record.Span, f
 	})
 }
 
-// Log returns the offsets of p that were read and that the source still has.
+// Log returns the offsets of p that were read and that the source still has. It leaves out the commit that follows expired
+// ones, because the source may have months of records before it.
 func (j *Journal) Log(ctx context.Context, p record.Partition) (record.Span, error) {
 	head, err := j.State.Head(ctx, p)
-	if err != nil {
+	known := record.Span{From: head.Genesis, To: head.Next}
+	if err == nil && head.Genesis > 0 {
+		err = j.State.Commits(ctx, p, head.Genesis, func(c raw.Commit) error {
+			known.From = min(c.Next, head.Next)
+			return errEnough
+		})
+	}
+	if err != nil && !errors.Is(err, errEnough) {
 		return record.Span{}, err
 	}
 	log := record.Span{From: head.Next, To: head.Next}
-	err = j.walk(ctx, p, record.Span{From: head.Genesis, To: head.Next}, func(_ raw.Commit, records []record.Record) error {
+	err = j.walk(ctx, p, known, func(_ raw.Commit, records []record.Record) error {
 		if len(records) == 0 {
 			return nil
 		}
 		log.From = records[0].Offset
 		return errEnough
 	})
-	if errors.Is(err, errEnough) {
-		err = nil
-	}
 	return log, err
 }
 

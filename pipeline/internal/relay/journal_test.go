@@ -28,12 +28,12 @@ func (a *alphabet) ReadAgain(_ context.Context, _ sources.Deps, _ record.Partiti
 	return &alphabet{read: max(read, a.deleted)}, nil
 }
 
-func (a *alphabet) Through(_ context.Context, cursor string) (records []record.Record, _ error) {
+func (a *alphabet) Through(_ context.Context, cursor string, most int) (records []record.Record, _ error) {
 	last, err := strconv.Atoi(cursor)
 	for ; a.read < last; a.read++ {
 		records = append(records, record.Record{Value: []byte{byte('a' + a.read)}})
 	}
-	return records, err
+	return records[max(len(records)-most, 0):], err
 }
 
 var letters = record.Partition{Cluster: "alphabet", Topic: "letters"}
@@ -100,5 +100,16 @@ func TestOffsetsNameTheSameRecordsWhateverTheSourceHasDeleted(t *testing.T) {
 		if want := (record.Span{From: int64(len(kept) - len(strings.TrimLeft(kept, "-"))), To: 9}); err != nil || log != want {
 			t.Errorf("with %d deleted, the source has %v, want %v: %v", deleted, log, want, err)
 		}
+	}
+}
+
+func TestCommitAfterExpiredOnesHasOnlyItsOwnRecords(t *testing.T) {
+	last := raw.Commit{First: 6, Next: 9, Cursor: "8"}
+	records, err := recordsOf(t.Context(), new(alphabet), last, true)
+	if err != nil || len(records) != 3 || string(records[0].Value) != "f" || records[0].Offset != 6 {
+		t.Errorf("got %v: %v", records, err)
+	}
+	if _, err := recordsOf(t.Context(), new(alphabet), last, false); err == nil {
+		t.Error("further records are accepted, although no commit has expired")
 	}
 }
