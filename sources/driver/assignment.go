@@ -29,6 +29,8 @@ type assignment struct {
 	next   int64
 	cursor string
 	lost   refill.Range // offsets from next on that sinks already have
+	// unconfirmed means that pieces are durable only once the sink of a stream without raw commits, which can take minutes.
+	unconfirmed bool
 
 	end   context.CancelCauseFunc
 	acks  acks
@@ -60,7 +62,9 @@ func (a *assignment) read(ctx context.Context) *openReader {
 		if !errors.Is(err, ErrReopen) {
 			pause = hold.set(err)
 		}
-		if a.acks.drained(ctx) != nil { // so that Start describes everything that was delivered
+		if a.unconfirmed { // the next Reader acknowledges them, with its first piece
+			a.acks.abandon()
+		} else if a.acks.drained(ctx) != nil { // so that Start describes everything that was delivered
 			return reader
 		}
 		a.closeReader(reader)

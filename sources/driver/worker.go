@@ -95,7 +95,7 @@ func (w *worker) assign(life, owned context.Context) error {
 		return context.Cause(ctx)
 	}
 	a := &assignment{source: s, log: w.log, partition: start.Partition, epoch: s.epochs.Add(1), token: rand.Int32(),
-		next: start.Next, cursor: start.Cursor, lost: lost, end: end}
+		next: start.Next, cursor: start.Cursor, lost: lost, unconfirmed: start.Unconfirmed, end: end}
 	if a.partition == (record.Partition{}) {
 		a.partition = w.partition
 	}
