@@ -23,7 +23,7 @@ func (s *Config) inspectCatalog(ctx context.Context, catalog ability.Cataloger, 
 	})
 	topics = slices.DeleteFunc(topics, func(p record.Partition) bool { return p.Topic == "" })
 	if err == nil && len(topics) == 0 {
-		all.NotChecked = []string{"the catalog's tables, whose locations contain the id of a topic that does not exist yet; run this again after the first record"}
+		all.NotChecked = []string{"the catalog's tables, whose locations contain the id of a topic that does not exist yet; run this again after the first run, and create a table that supplies types before it, with any location"}
 	}
 	shapes := map[string]*column.Shape{}
 	for _, place := range places {

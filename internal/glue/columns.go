@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/stream-arrow/twgd/internal/awsapi"
@@ -74,6 +75,11 @@ func (t Type) valueType(depth int) column.Type {
 		}
 	}
 	return column.Type{Kind: valueKinds[base]}
+}
+
+// HasBinary reports whether a type or one of its parts is binary.
+func (t Type) HasBinary() bool {
+	return t.Name == "binary" || slices.ContainsFunc(t.Fields, func(f Field) bool { return f.Type.HasBinary() })
 }
 
 // decimalSize parses what follows the opening parenthesis of a decimal type.

@@ -183,7 +183,7 @@ func (s *Sink) ColumnTypes(ctx context.Context, topic string, fields []string) (
 	types := make([]column.Type, len(fields))
 	for i, name := range fields {
 		at := slices.IndexFunc(columns, func(c glue.Field) bool { return strings.EqualFold(c.Name, name) })
-		if at >= 0 {
+		if at >= 0 && !columns[at].Type.HasBinary() { // only a declaration says that a text is base64
 			types[i] = columns[at].Type.ValueType()
 		}
 	}
