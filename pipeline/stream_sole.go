@@ -121,7 +121,7 @@ func (s *RawReader) auditWithoutRaw(o *audit.Options) {
 			}
 			return lost(ctx, gap)
 		}
-		o.Broker, o.Reread = journal, journal.Read
+		o.Journal, o.Reread = journal, journal.Read
 	case rereadable && s.Config.Sole():
 		o.Reread = (&relay.Reader{Source: source, Raw: s.Raw, Client: client, Lost: lost}).Read
 	}

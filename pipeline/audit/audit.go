@@ -77,6 +77,8 @@ type Options struct {
 
 	// Reread is nil unless the stream has no raw store. It reads the source as Raw.Read reads raw.
 	Reread func(ctx context.Context, p record.Partition, s record.Span, f func(*record.Batch) error) error
+	// Journal is nil unless twgd numbers the records of such a stream. It then has the offsets that Broker lacks.
+	Journal Broker
 
 	Retains    bool          // raw deletes old records, so that duplicates may have lost their originals
 	RetainsFor time.Duration // raw deletes no younger record
@@ -350,7 +352,7 @@ func (a *auditor) askBroker(ctx context.Context) {
 		return
 	}
 	a.Progress("querying the source")
-	ranges, err := a.Broker.Ranges(ctx)
+	ranges, err := a.sourceRanges(ctx)
 	if a.facts.SourceSkipped = errors.Is(err, errors.ErrUnsupported); a.facts.SourceSkipped {
 		a.probeSource(ctx)
 		return

@@ -46,9 +46,17 @@ func (s sourceAsRaw) Head(ctx context.Context, p record.Partition) (sinks.Head, 
 	return sinks.Head{Genesis: log.From, Next: log.To}, nil
 }
 
+// sourceRanges returns the offsets that the source has now.
+func (a *auditor) sourceRanges(ctx context.Context) (map[record.Partition]record.Span, error) {
+	if a.Journal != nil {
+		return a.Journal.Ranges(ctx)
+	}
+	return a.Broker.Ranges(ctx)
+}
+
 // logs returns the source's ranges by the names that the store has for them. askBroker reports errors.
 func (a *auditor) logs(ctx context.Context) map[record.Partition]record.Span {
-	ranges, _ := a.Broker.Ranges(ctx)
+	ranges, _ := a.sourceRanges(ctx)
 	out := make(map[record.Partition]record.Span, len(ranges))
 	for p, log := range ranges {
 		out[a.chainOf(ctx, p)] = log
@@ -59,7 +67,7 @@ func (a *auditor) logs(ctx context.Context) map[record.Partition]record.Span {
 // useSource sets the chains of a stream without raw. The sink has been read, so the source is asked
 // again: its logs must not end before the sink's coverage.
 func (a *auditor) useSource(ctx context.Context) {
-	a.facts.Sole, a.facts.SoleNumbered = true, a.Source.Read == nil && a.Source.Review != nil
+	a.facts.Sole, a.facts.SoleNumbered = true, a.Journal != nil
 	logs := a.logs(ctx)
 	for i := range a.facts.Partitions {
 		f := &a.facts.Partitions[i]
@@ -69,15 +77,21 @@ func (a *auditor) useSource(ctx context.Context) {
 			f.Log, a.facts.Broker = nil, fmt.Sprintf("the source stopped listing %v during the audit", f.Partition)
 		}
 		if f.Chain != nil && len(f.Sinks) == 1 {
-			*f.Chain = soleChain(*f.Chain, f.Log, &f.Sinks[0], a.facts.Sinks[0].Files)
+			*f.Chain = soleChain(*f.Chain, f.Log, &f.Sinks[0], a.mayLackFiles(ctx, f))
 		}
 	}
 	a.Raw = sourceAsRaw{a.Raw, a}
 }
 
+// mayLackFiles reports whether the only sink may have written a range without a file, and nothing else tells why. Each
+// numbered offset is a record, so only a query leaves such a range, and these are added to the coverage.
+func (a *auditor) mayLackFiles(ctx context.Context, f *PartitionFacts) bool {
+	return a.facts.Sinks[0].Files && (a.Journal == nil || a.addEmpty(ctx, f, 0) != nil) // compare reports that error
+}
+
 // soleChain returns the range that can be compared with the source, and the records that are lost for
 // good: recorded gaps, and holes that the source can no longer fill. log is nil if it is unknown.
-func soleChain(c Chain, log *record.Span, h *Holding, files bool) Chain {
+func soleChain(c Chain, log *record.Span, h *Holding, mayLackFiles bool) Chain {
 	written := h.Coverage.Clone()
 	written.Union(h.Noted)
 	c.Next = c.Genesis // a chain of cursors is ahead of the sink
@@ -94,10 +108,11 @@ func soleChain(c Chain, log *record.Span, h *Holding, files bool) Chain {
 	}
 	c.Genesis = min(max(first, log.From), c.Next)
 	has := h.Coverage.Clone()
-	if files { // a range without a file may have had no rows, which only the source could show
+	if mayLackFiles { // a range without a file may have had no rows, which only the source could show
 		has = written
 	}
 	has.Union(h.excused().All())
+	has.Add(record.Span{To: h.Deleted.To}) // by the sink's retention
 	for _, s := range has.Missing(record.Span{From: first, To: c.Genesis}) {
 		c.Gaps = append(c.Gaps, Gap{s, "the sink lacks them, and the source has deleted them"})
 	}

@@ -103,6 +103,9 @@ func (j *judge) addOffsets(v *SinkVerdict, f *PartitionFacts, h *Holding, counte
 		v.Counted += j.withoutArchived(f.Partition, written).Len()
 	}
 	v.Expired, v.ExpiredCounted = v.Expired+max(h.expired.offsets, h.expired.counted), v.ExpiredCounted+h.expired.counted
+	if j.facts.Sole {
+		v.Expired += f.Chain.Expired
+	}
 }
 
 type sinkPartition struct {
@@ -187,7 +190,9 @@ func (r *Report) extent() (text string) {
 	default:
 		text = "; coverage and files checked, no rows counted or values compared"
 	}
-	if sum.Expired > 0 {
+	if sum.Expired > 0 && r.Sole {
+		text += "; " + percent(sum.Expired, all) + " is no longer in the source"
+	} else if sum.Expired > 0 {
 		text += "; " + percent(sum.Expired, all) + " is older than raw, " + percent(sum.ExpiredCounted, sum.Expired) + " of that counted"
 	}
 	if sum.Unexpected > 0 {

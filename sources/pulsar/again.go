@@ -26,7 +26,7 @@ func (c *Config) ReadAgain(ctx context.Context, deps sources.Deps, stored source
 	if err != nil {
 		return nil, err
 	}
-	o.config.Subscription, o.config.RateLimit = "", 0
+	o.config.Subscription, o.config.RateLimit, o.config.Partitions = "", 0, nil // an earlier selection may have had others
 	r, err := o.openStored(ctx, stored, after)
 	if err != nil {
 		return nil, errors.Join(err, o.Close())

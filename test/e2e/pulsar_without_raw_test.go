@@ -4,6 +4,9 @@ package e2e
 
 import (
 	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -143,4 +146,38 @@ func TestPulsarReadsChosenPartitionsAndDiscoversOtherTopics_Long(t *testing.T) {
 	b.create("later", 2)
 	b.send("later", 30, 50)
 	b.awaitRows(0, 10, 20, 50)
+}
+
+func TestPulsarWithoutRawReconnectsAtOnceAndMissesNoFile_Long(t *testing.T) {
+	b := layPulsarWithoutRaw(t, 0)
+	lake, s := harness.Dir(t), &b.node.Streams[0]
+	s.Sinks = []harness.Sink{{Name: "lake", Parquet: &harness.Parquet{To: "file://" + lake, Rows: "typed", Roll: harness.Roll{Age: "1h"}}}}
+	awaitRead := func(n int64) {
+		b.node.WaitUntil(fmt.Sprint(n, " messages to be read"), patience, func(s harness.StreamStatus) bool { return s.Raw() == n })
+	}
+	b.send("orders", 0, 10)
+	b.node.Start()
+	awaitRead(10)
+	b.admin(http.MethodPut, b.path("orders")+"/unload", nil, nil)
+	b.send("orders", 10, 20)
+	awaitRead(20) // long before the file is stored
+	b.node.Stop()
+	b.awaitBacklog("orders", 0)
+
+	b.deleteMessages()
+	b.exits(0, "100% is no longer in the source", "audit", "--values")
+	files, err := filepath.Glob(lake + "/s/*/*/*.parquet")
+	if err != nil || len(files) != 1 {
+		t.Fatalf("the folder has %q: %v", files, err)
+	}
+	t.Log("the audit finds the rows of a state that was lost")
+	state := s.State["to"]
+	s.State["to"] = "file://" + harness.Dir(t)
+	b.send("orders", 20, 30)
+	b.exits(1, "make sure that the source still has their records", "run", "--once")
+	b.exits(3, "has rows from an earlier raw store", "audit")
+
+	s.State["to"] = state
+	harness.Must(t, os.Remove(files[0]))
+	b.exits(3, "the sink lacks them, and the source has deleted them", "audit")
 }

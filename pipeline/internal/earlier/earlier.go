@@ -104,7 +104,8 @@ func (c *Check) Admit(ctx context.Context, p record.Partition) error {
 		return err
 	}
 	return &sinks.Error{Kind: sinks.Blocked, Reason: fmt.Sprintf("it has rows from an earlier raw store of this stream (topic id %s), and reading the source again would duplicate them: "+
-		"restore that raw store, use another destination, %s, or run `twgd sink keep-earlier-rows -c FILE %s/%s` to add to them",
+		"restore that raw store, use another destination, %s, or run `twgd sink keep-earlier-rows -c FILE %s/%s` to add to them; "+
+		"before you remove any rows, make sure that the source still has their records",
 		rows.TopicIDs, rows.Removal, c.stream, c.name)}
 }
 
