@@ -21,8 +21,8 @@ func (q *Query) Outcomes() *Query {
 // affectsRows reports whether the result of a rule can change the rows of the query.
 func (q *Query) affectsRows(r rule) bool { return q.outcomes || !slices.Contains(q.warning, r.name) }
 
-// outcome is a rule that a record breaks.
-type outcome struct {
+// breach is a rule that a record breaks.
+type breach struct {
 	record       int32
 	rule, action string
 }
@@ -46,7 +46,7 @@ func (p *Program) listOutcomes(rows Rows, out *column.Batch) (_ Rows, passed int
 	if p.read(f, rows); f.err != nil {
 		return result, 0
 	}
-	var all []outcome
+	var all []breach
 	broken := map[int32]int32{} // the number of rules, by record
 	for _, kind := range []struct {
 		action string
@@ -54,11 +54,11 @@ func (p *Program) listOutcomes(rows Rows, out *column.Batch) (_ Rows, passed int
 	}{{"reject", p.rules}, {"warn", p.warnings}} {
 		for _, r := range kind.checks {
 			for _, record := range p.breaking(r, rows) {
-				all = append(all, outcome{record, r.name, kind.action})
+				all = append(all, breach{record, r.name, kind.action})
 			}
 		}
 	}
-	slices.SortStableFunc(all, func(a, b outcome) int { return cmp.Compare(a.record, b.record) })
+	slices.SortStableFunc(all, func(a, b breach) int { return cmp.Compare(a.record, b.record) })
 	for _, o := range all {
 		r := &rows.Records[o.record] // sinks get its metadata with each row
 		if f.spend(r.Size()-int64(len(r.Value))+int64(len(o.rule)+len(o.action))) != nil {
