@@ -66,12 +66,16 @@ func TestIdleTableAdvancesOnlyAsFarAsItWasSeen(t *testing.T) {
 }
 
 func TestRollbackTakesTheConfirmedTimeBack(t *testing.T) {
-	tb := table{confirmed: cut(60, 9)}
+	tb := table{confirmed: cut(60, 9), storedCounts: true}
 	restored := covering(4)
 	restored.Stored = at(10)
 	tb.see(restored, at(70))
 	if got := tb.through(); !got.Equal(at(10)) {
 		t.Errorf("the table is complete through %v, want its stored time", got)
+	}
+	tb.storedFrom = at(11)
+	if got := tb.through(); !got.IsZero() {
+		t.Errorf("the table is complete through %v, although a topic was added after that", got)
 	}
 }
 
