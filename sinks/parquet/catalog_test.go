@@ -22,6 +22,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
+	released "github.com/stream-arrow/twgd/sinks/internal/glue"
 	"github.com/stream-arrow/twgd/sinks/internal/lake"
 	"github.com/stream-arrow/twgd/sinks/internal/metacol"
 )
@@ -321,14 +322,14 @@ func TestGlueWithoutPartitioning(t *testing.T) {
 func TestConfigCheck(t *testing.T) {
 	const bucket = "s3://bucket"
 	for want, c := range map[string]Config{
-		"":                  {To: bucket, PartitionBy: "day", Glue: glue.Config{Database: "d"}},
+		"":                  {To: bucket, PartitionBy: "day", Glue: released.Config{Database: "d"}},
 		"types":             {To: bucket, PartitionBy: "day", Types: "native"},
-		"types ":            {To: bucket, Types: "native", Glue: glue.Config{Database: "d"}},
-		"glue":              {To: "file:///lake", Glue: glue.Config{Database: "d"}},
-		"glue.use_types":    {To: bucket, Rows: "bytes", Glue: glue.Config{Database: "d", UseTypes: true}},
-		"glue.use_types ":   {To: bucket, Rows: "typed", Glue: glue.Config{Database: "d", Table: "t_{topic_id}", UseTypes: true}},
-		"glue.database":     {To: bucket, Glue: glue.Config{Table: "orders", Manage: true}},
-		"glue.aws.endpoint": {To: bucket, Glue: glue.Config{Database: "d", AWS: awsapi.Config{Endpoint: "https://user@host"}}},
+		"types ":            {To: bucket, Types: "native", Glue: released.Config{Database: "d"}},
+		"glue":              {To: "file:///lake", Glue: released.Config{Database: "d"}},
+		"glue.use_types":    {To: bucket, Rows: "bytes", Glue: released.Config{Database: "d", UseTypes: true}},
+		"glue.use_types ":   {To: bucket, Rows: "typed", Glue: released.Config{Database: "d", Table: "t_{topic_id}", UseTypes: true}},
+		"glue.database":     {To: bucket, Glue: released.Config{Table: "orders", Manage: true}},
+		"glue.aws.endpoint": {To: bucket, Glue: released.Config{Database: "d", AWS: awsapi.Config{Endpoint: "https://user@host"}}},
 	} {
 		got := ""
 		c.Check(func(key, _, _ string) { got += key })

@@ -12,6 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/topicname"
 	"github.com/stream-arrow/twgd/sinks"
+	released "github.com/stream-arrow/twgd/sinks/internal/glue"
 	"github.com/stream-arrow/twgd/sinks/internal/lake"
 	"github.com/stream-arrow/twgd/sinks/internal/metacol"
 )
@@ -28,7 +29,7 @@ type Config struct {
 	MetadataPosition string          `yaml:"metadata_position" default:"first" enum:"first|last" doc:"Whether the metadata columns of typed rows come before or after the fields, in a new destination. The default in version 2 is last."`
 	Types            string          `yaml:"types" default:"auto" enum:"auto|portable|native" doc:"Parquet column types. portable: readable by Spark, and unchanged when a field is widened. native: UUID, TIME, 32-bit numbers and exact decimal precision; not readable by Spark. auto: the types of the existing files, or portable for a new sink."`
 	PartitionBy      string          `yaml:"partition_by" default:"none" enum:"none|day|hour" doc:"Store files in dt=YYYY-MM-DD and hour=HH folders, by record timestamp in UTC. After an edit, twgd apply converts the files."`
-	Glue             glue.Config     `yaml:"glue" doc:"AWS Glue Data Catalog with a table for each topic. Needs an s3:// location."`
+	Glue             released.Config `yaml:"glue" doc:"AWS Glue Data Catalog with a table for each topic. Needs an s3:// location."`
 
 	volatile bool
 	stream   metacol.Stream
@@ -64,7 +65,7 @@ func (c *Config) Check(report func(key, found, problem string)) {
 	if c.Types == "native" && (lake.Partitionings[c.PartitionBy] != 0 || c.Glue.Database != "") {
 		report("types", "", "partition_by and glue need portable types; remove types: native")
 	}
-	g := c.Glue
+	g := glue.Config(c.Glue)
 	g.RenameTopic = nil
 	switch {
 	case g.Database == "" && (g != glue.Config{} && g != glue.Config{Table: "{topic}", Manage: true} || !c.Glue.RenameTopic.Empty()):
@@ -134,7 +135,7 @@ func (c *Config) New(ctx context.Context, d sinks.Deps) (sinks.Sink, error) {
 	s.lake.Name, s.lake.Resumes = d.Name, d.Resumes
 	s.lake.UsePolicy(c.metadata())
 	if c.Glue.Database != "" {
-		s.useGlue(c.Glue, to)
+		s.useGlue(glue.Config(c.Glue), to)
 		s.lake.Cataloged = true
 	}
 	return s, nil

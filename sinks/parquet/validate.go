@@ -66,7 +66,7 @@ func (c *Config) dropGlueTable(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	options := c.Glue
+	options := glue.Config(c.Glue)
 	options.AWS.Region = cmp.Or(options.AWS.Region, to.Query().Get("region"))
 	return glue.New(options, slog.New(slog.DiscardHandler)).Drop(ctx, name)
 }
