@@ -153,5 +153,5 @@ func (m *Masking) addTo(s *Step) {
 	s.Untried = cmp.Or(s.Untried, m.Effect.Untried)
 	m.Effect.describeColumns(s, " of those rows")
 	// The text has no count, because a node that takes over the apply must find the loss that was confirmed.
-	s.Loss = appendNew(s.Loss, "the rows older than raw lose their original values in "+columnList(m.Columns)+" for good")
+	s.Loss = appendNew(s.Loss, "the rows older than raw permanently lose their original values in "+columnList(m.Columns))
 }
