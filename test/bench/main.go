@@ -60,7 +60,7 @@ type section struct {
 }
 
 // sections in the order in which they run.
-var sections = slices.Concat([]section{{"raw", measureRaw}, {"parquet", measureParquet}, {"iceberg", measureIceberg}, {"delta", measureDelta}, {deltaSpark, measureDeltaSpark}, {"postgres", measurePostgres}, {"typed", measureTyped}, {"tables", measureTables}, {"functions", measureFunctions}, {"nested", measureNested}, {"debezium", measureDebezium}, {"partitions", measurePartitions}, {"serial", measureSerial}, {"auditcost", measureAuditCost}, {"audit", measureAudit}, {"background", measureBackground}, {"oldfiles", measureOldFiles}, {"rebuild", measureRebuild}, {"apply", measureApply}, {"plan", measurePlan}, {"kafka", measureKafkaSink}, {peers, measurePeers}, {flinkInBucket, measureFlinkInBucket}, {"lake", measureLake}, {"lifetime", measureLifetime}, {"loads", measureLoads}, {"keepup", measureKeepUp}, {"steady", measureSteady}, {"slow", measureSlow}, {"delay", measureDelay}, {"distance", measureDistance}, {"latency", measureLatency}, {"ingest", measureIngest}, {"sizing", measureSizing}, {"commands", measureCommands}, {"overlap", measureOverlap}, {"idle", measureIdle}, {"screened", measureScreened}, {"backlog", measureBacklog}, {"failover", measureFailover}, {"streams", measureStreams}},
+var sections = slices.Concat([]section{{"raw", measureRaw}, {"parquet", measureParquet}, {"iceberg", measureIceberg}, {"delta", measureDelta}, {deltaSpark, measureDeltaSpark}, {"postgres", measurePostgres}, {"typed", measureTyped}, {"tables", measureTables}, {"functions", measureFunctions}, {"nested", measureNested}, {"debezium", measureDebezium}, {"partitions", measurePartitions}, {"serial", measureSerial}, {"formats", measureFormats}, {"auditcost", measureAuditCost}, {"audit", measureAudit}, {"background", measureBackground}, {"oldfiles", measureOldFiles}, {"rebuild", measureRebuild}, {"apply", measureApply}, {"plan", measurePlan}, {"kafka", measureKafkaSink}, {peers, measurePeers}, {flinkInBucket, measureFlinkInBucket}, {"lake", measureLake}, {"lifetime", measureLifetime}, {"loads", measureLoads}, {"keepup", measureKeepUp}, {"steady", measureSteady}, {"slow", measureSlow}, {"delay", measureDelay}, {"distance", measureDistance}, {"latency", measureLatency}, {"ingest", measureIngest}, {"sizing", measureSizing}, {"commands", measureCommands}, {"overlap", measureOverlap}, {"idle", measureIdle}, {"screened", measureScreened}, {"backlog", measureBacklog}, {"failover", measureFailover}, {"streams", measureStreams}},
 	clusterSections, aloneSections)
 
 // peers is the section that only -only selects: its programs take minutes to install and to run.
@@ -71,6 +71,8 @@ var aloneSections = []section{{"dedup", measureDedup}, {"latest", measureLatest}
 	{"topics10", measureTopics(10, deltaTables, icebergTables)},
 	{"topics100", measureTopics(100, deltaTables, icebergTables, separateStreams)},
 	{"topics1000", measureTopics(1000, deltaTables, icebergTables)},
+	{"replicas100", measureTopics(100, deltaReplicas, icebergReplicas)},
+	{"replicas1000", measureTopics(1000, deltaReplicas, icebergReplicas)},
 }
 
 // clusterSections need no server. -only cluster selects all of them.

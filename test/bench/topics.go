@@ -28,7 +28,13 @@ const (
 	deltaTables     layout = "Delta"
 	icebergTables   layout = "Iceberg"
 	separateStreams layout = "Delta, a stream for each topic"
+	deltaReplicas   layout = "Delta replicas"
+	icebergReplicas layout = "Iceberg replicas"
 )
+
+func (l layout) isReplica() bool { return l == deltaReplicas || l == icebergReplicas }
+
+func (l layout) hasCatalog() bool { return l == icebergTables || l == icebergReplicas }
 
 const (
 	partitionsPerTopic = 3
@@ -45,6 +51,7 @@ type manyTopics struct {
 	producer *kgo.Client
 	nodes    []*topicsNode
 	sent     int
+	changes  *changeFeed // nil if the records are only appended
 	ends     []func() error
 }
 
@@ -53,6 +60,7 @@ type topicsNode struct {
 	*node
 	layout          layout
 	dir             string
+	env             []string
 	proxy           *servers.S3Faults
 	catalogRequests atomic.Int64
 	longestDelay    float64 // in seconds
@@ -61,10 +69,13 @@ type topicsNode struct {
 // measureTopics returns a section that watches so many topics while they are idle, and with a trickle of records.
 func measureTopics(count int, layouts ...layout) func(context.Context, *bench) error {
 	return func(ctx context.Context, b *bench) (err error) {
-		ctx, cancel := context.WithTimeout(ctx, 20*time.Minute)
+		ctx, cancel := context.WithTimeout(ctx, 30*time.Minute)
 		defer cancel()
 		m := &manyTopics{bench: b, rollAge: 2 * time.Duration(b.slow) * time.Second}
 		defer func() { err = errors.Join(err, m.close()) }()
+		if slices.ContainsFunc(layouts, layout.isReplica) {
+			m.changes = newChangeFeed()
+		}
 		if err := m.createTopics(ctx, count); err != nil {
 			return err
 		}
@@ -82,7 +93,10 @@ func measureTopics(count int, layouts ...layout) func(context.Context, *bench) e
 				break
 			}
 		}
-		return errors.Join(err, m.reportMemory())
+		if err := errors.Join(err, m.reportMemory()); err != nil {
+			return err
+		}
+		return m.auditReplicas(ctx)
 	}
 }
 
@@ -117,8 +131,15 @@ func (m *manyTopics) send(ctx context.Context, count func(topic int) int) error 
 	var records []*kgo.Record
 	for n, topic := range m.topics {
 		for range count(n) {
-			value := fmt.Appendf(nil, `{"id":%d,"customer":"customer-%d","amount":%d.5}`, m.sent, m.sent%5000, m.sent%977)
-			records = append(records, &kgo.Record{Topic: topic, Key: fmt.Append(nil, m.sent), Value: value})
+			id, deleted := m.sent, false
+			if m.changes != nil {
+				id, deleted = m.changes.next(topic)
+			}
+			r := &kgo.Record{Topic: topic, Key: fmt.Append(nil, id)}
+			if !deleted {
+				r.Value = fmt.Appendf(nil, `{"id":%d,"customer":"customer-%d","amount":%d.5}`, id, m.sent%5000, m.sent%977)
+			}
+			records = append(records, r)
 			m.sent++
 		}
 	}
@@ -139,12 +160,11 @@ func (m *manyTopics) addNode(ctx context.Context, l layout) (err error) {
 	}
 	m.ends = append(m.ends, n.proxy.Close)
 	n.proxy.SetLatency(1)
-	var env []string
 	for name, value := range m.s3.Env() {
-		env = append(env, name+"="+value)
+		n.env = append(n.env, name+"="+value)
 	}
 	keys := fmt.Sprintf("id: bench, memory_limit: %dMiB", topicsLimitMiB)
-	if n.node, err = launch(m.twgd, n.dir, keys, "version: 2\nstreams:\n"+m.streamsOf(n, bucket), env); err != nil {
+	if n.node, err = launch(m.twgd, n.dir, keys, "version: 2\nstreams:\n"+m.streamsOf(n, bucket), n.env); err != nil {
 		return err
 	}
 	m.ends = append(m.ends, n.kill)
@@ -155,6 +175,9 @@ func (m *manyTopics) addNode(ctx context.Context, l layout) (err error) {
 // streamsOf returns the YAML of a node's streams.
 func (m *manyTopics) streamsOf(n *topicsNode, bucket string) string {
 	stream := func(name, topics, sink string) string {
+		if n.layout.isReplica() {
+			sink += ", keep: latest"
+		}
 		return fmt.Sprintf(`  - name: %s
     source: {kafka: {brokers: [%q], %s, group: %s-%s}}
     raw: {to: %q}
@@ -166,9 +189,9 @@ func (m *manyTopics) streamsOf(n *topicsNode, bucket string) string {
 	delta := func(table string) string { return fmt.Sprintf(`delta: {to: "%s/%s?%s"`, root, table, settings) }
 	const all = "topics_regex: ^topic"
 	switch n.layout {
-	case deltaTables:
+	case deltaTables, deltaReplicas:
 		return stream("all", all, delta("{topic}"))
-	case icebergTables:
+	case icebergTables, icebergReplicas:
 		return stream("all", all, fmt.Sprintf(`iceberg: {catalog: {uri: %q, storage: %q}, table: "bench.{topic}"`, m.startCatalog(n, root), settings))
 	}
 	var streams strings.Builder
@@ -201,6 +224,9 @@ func (m *manyTopics) awaitRows(ctx context.Context) error {
 		for {
 			metrics, err := n.metrics()
 			rows := int(metrics["twg_sink_rows_total"])
+			if n.layout.isReplica() {
+				rows = int(metrics["twg_sink_records_total"]) // a record that is replaced before its commit is never a row
+			}
 			if rows > m.sent {
 				return wantRows(rows, m.sent)
 			}
@@ -296,7 +322,7 @@ func (m *manyTopics) count(phase string, wait func() error, aims ...aim) error {
 		}
 		perMinute("writes and listings", traffic.Put.Requests+traffic.List.Requests)
 		perMinute("reads", traffic.Get.Requests)
-		if n.layout == icebergTables {
+		if n.layout.hasCatalog() {
 			perMinute("catalog requests", catalog)
 		}
 		m.add(n, phase+", CPU", "cores", (after.cpu-before[i].cpu).Seconds()/took.Seconds())
