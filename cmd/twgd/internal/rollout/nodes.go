@@ -49,7 +49,7 @@ func (s *Stream) await(ctx context.Context, entry int64, stored time.Time, what 
 				s.present = append(s.present, p)
 			case p.Seen < s.absent[p.ID]:
 			case waited < s.store.AnswerTime(), answered[p.ID] && waited < s.store.AnswerTime()+restartTime:
-				awaited = append(awaited, p.Node)
+				awaited = append(awaited, p.ID) // a later process of its node may have answered or stopped
 			default:
 				s.absent[p.ID] = entry + 1
 				s.note("node %s did not %s in time; if it returns with other files, update them", p.Node, what)
@@ -58,7 +58,7 @@ func (s *Stream) await(ctx context.Context, entry int64, stored time.Time, what 
 		if len(awaited) == 0 {
 			return nil
 		}
-		s.tell(fmt.Sprintf("waiting for %s to %s; a node that is silent for %v is left out", strings.Join(awaited, ", "), what, s.store.AnswerTime()))
+		s.tell(fmt.Sprintf("waiting for %s to %s; a process that was killed or is silent is left out after %v", strings.Join(awaited, ", "), what, s.store.AnswerTime()))
 		if err := retry.Sleep(ctx, pause); err != nil {
 			return err
 		}
