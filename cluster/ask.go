@@ -32,7 +32,7 @@ const (
 // not look into question and answer. The first reply is that of this node; the others are in the order of
 // the members.
 func (n *Node) Ask(ctx context.Context, question string) []Reply {
-	status := n.Status()
+	status, _ := n.status()
 	members := status.Members
 	// Without a recent answer of a leader, the states are this node's own opinion, and it may be the one that is cut off.
 	confirmed := status.Tolerance != nil

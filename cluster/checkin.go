@@ -342,6 +342,9 @@ type answer struct {
 	MembersVersion uint64 `json:"members_version,omitempty"`
 	// Processes are sent and omitted together with Members.
 	Processes []ProcessStatus `json:"processes,omitempty"`
+	// Failed has the members without a role that are out of contact, and is also sent together with Members. They are
+	// only shown. Nodes call everyone in Members, and would wait for these in vain.
+	Failed []MemberStatus `json:"failed,omitempty"`
 
 	Notices *noticeAnswer `json:"notices,omitempty"`
 }
@@ -353,6 +356,7 @@ func (a *answer) inheritMembers(before *answer) {
 	case a.Members != nil:
 	case before != nil && before.MembersVersion == a.MembersVersion:
 		a.Members, a.Processes = before.Members, before.Processes
+		a.Failed = before.Failed
 	default:
 		a.MembersVersion = 0
 	}

@@ -241,7 +241,7 @@ func (l *leader) look(st quorum.State) (membership.View, membership.Step) {
 	}
 	l.mu.view = l.mu.watch.View(l.now(), in)
 	l.forgetSilent(in.Servers)
-	l.mu.summary = summarize(l.mu.view, l.mu.heard, l.processes(in.Rows), l.mu.summary)
+	l.mu.summary = summarize(l.mu.view, l.mu.heard, failedWorkers(l.mu.view, in.Rows), l.processes(in.Rows), l.mu.summary)
 	return l.mu.view, membership.NextVoterChange(l.mu.view)
 }
 

@@ -283,6 +283,7 @@ func (l *leader) answer(c checkIn) answer {
 	a.MembersVersion = c.MembersVersion
 	if s.listDue(c.MembersVersion, a.Role, l.now()-l.mu.listed[c.ID]) {
 		a.Members, a.Processes, a.MembersVersion = s.members, s.processes, s.version
+		a.Failed = s.failed
 		if _, member := l.mu.heard[c.ID]; member {
 			l.mu.listed[c.ID] = l.now()
 		}

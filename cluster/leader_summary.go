@@ -6,22 +6,24 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/cluster/membership"
+	"github.com/stream-arrow/twgd/fsm/members"
 )
 
 // summary is what answers to check-ins need from the leader's last look. It is computed once per
 // look, so that the cost of an answer does not grow with the cluster. It is never modified.
 type summary struct {
 	members           []MemberStatus
+	failed            []MemberStatus // see answer.Failed
 	processes         []ProcessStatus
-	version           uint64 // identifies members and processes; never 0
+	version           uint64 // identifies members, failed and processes; never 0
 	voters, tolerance int
 	stuck             map[string]bool // by server id
 	replicas          []membership.Node
 }
 
 // summarize keeps the version of previous if the members and processes are the same.
-func summarize(v membership.View, heard map[string]lastCheckIn, processes []ProcessStatus, previous summary) summary {
-	s := summary{processes: processes, stuck: map[string]bool{}, version: previous.version}
+func summarize(v membership.View, heard map[string]lastCheckIn, failed []MemberStatus, processes []ProcessStatus, previous summary) summary {
+	s := summary{failed: failed, processes: processes, stuck: map[string]bool{}, version: previous.version}
 	s.voters, s.tolerance = tolerance(v)
 	for i := range v.Nodes {
 		x := &v.Nodes[i]
@@ -43,10 +45,40 @@ func summarize(v membership.View, heard map[string]lastCheckIn, processes []Proc
 		s.members = append(s.members, m)
 	}
 	slices.SortFunc(s.members, func(a, b MemberStatus) int { return compareMembers(&a, &b) })
-	if !slices.EqualFunc(s.members, previous.members, sameMember) || !slices.Equal(processes, previous.processes) {
+	if !slices.EqualFunc(s.members, previous.members, sameMember) || !slices.EqualFunc(failed, previous.failed, sameMember) ||
+		!slices.Equal(processes, previous.processes) {
 		s.version = rand.Uint64() | 1
 	}
 	return s
+}
+
+// failedWorkers lists the members that a view omits because they have no role and are out of contact. It leaves out
+// those that have announced their stop, and those whose name another disk has taken.
+func failedWorkers(v membership.View, rows members.Rows) (failed []MemberStatus) {
+	if v.Unheard {
+		return nil
+	}
+	newest := map[string]members.Member{} // by name
+	for _, m := range rows.Members {
+		if m.Joined >= newest[m.Name].Joined {
+			newest[m.Name] = m
+		}
+	}
+	for i := range v.Nodes {
+		delete(newest, v.Nodes[i].Name)
+	}
+	for _, m := range newest {
+		if rows.Marks[m.ID].Intent != members.Stays {
+			continue
+		}
+		status := MemberStatus{ID: m.Name, ServerID: m.ID, State: "failed", Roles: []string{}, Address: m.Addr}
+		if m.Ordinal >= 0 {
+			status.Ordinal = &m.Ordinal
+		}
+		failed = append(failed, status)
+	}
+	slices.SortFunc(failed, func(a, b MemberStatus) int { return compareMembers(&a, &b) })
+	return failed
 }
 
 func sameMember(a, b MemberStatus) bool {

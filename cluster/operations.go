@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/stream-arrow/twgd/cluster/membership"
@@ -105,11 +106,14 @@ func (l *leader) leaveFor(ctx context.Context, c leaveCall) (struct{}, error) {
 func (l *leader) markDead(ctx context.Context, name string) error {
 	l.look(l.q.State())
 	l.mu.Lock()
-	v := l.mu.view
+	nodes := slices.Clone(l.mu.view.Nodes)
+	for _, m := range l.mu.summary.failed {
+		nodes = append(nodes, membership.Node{ID: m.ServerID, Name: m.ID})
+	}
 	l.mu.Unlock()
 	found := false
-	for i := range v.Nodes {
-		x := &v.Nodes[i]
+	for i := range nodes {
+		x := &nodes[i]
 		if x.Name != name {
 			continue
 		}

@@ -52,3 +52,62 @@ func TestNodesLearnWhichProcessesRun_Slow(t *testing.T) {
 		l.until(5*time.Second, "the return", sees(p.name+"~8 running"))
 	})
 }
+
+// sevenNodes runs a cluster in which n6 and n7 have no role.
+func (l *lab) sevenNodes() {
+	l.threeAndStandbys()
+	l.run("n6")
+	l.run("n7")
+	l.until(time.Minute, "n7 knows all members", func() bool { return len(l.procs["n7"].n.Members()) == 7 })
+	time.Sleep(3 * time.Second)
+}
+
+// shownAs returns the states of all entries of a node in the status.
+func (p *proc) shownAs(name string) (states string) {
+	for _, m := range p.n.Status().Members {
+		if m.ID == name {
+			states += m.State
+		}
+	}
+	return states
+}
+
+func TestAKilledWorkerIsShownAsFailedUntilItIsRemoved(t *testing.T) {
+	bubble(t, func(l *lab) {
+		l.sevenNodes()
+		observer := l.procs["n2"]
+		l.procs["n6"].kill()
+		l.procs["n7"].kill()
+		l.until(6*time.Second, "both are failed", func() bool { return observer.shownAs("n6") == "failed" && observer.shownAs("n7") == "failed" })
+		if replies := observer.n.Ask(l.ctx, "any"); len(replies) != 5 {
+			t.Errorf("%d nodes are asked", len(replies))
+		}
+		if err := observer.n.Leave(l.ctx, LeaveOptions{Node: "n7"}); err != nil {
+			t.Fatal(err)
+		}
+		l.until(5*time.Second, "n7 is removed", func() bool { return observer.shownAs("n7") == "" })
+		time.Sleep(10 * time.Second)
+		if state := observer.shownAs("n6"); state != "failed" {
+			t.Errorf("before replace_after, n6 is %q", state)
+		}
+	})
+}
+
+func TestAWorkerThatWasReplacedOrHasStoppedIsNotShownAsFailed(t *testing.T) {
+	bubble(t, func(l *lab) {
+		l.sevenNodes()
+		observer := l.procs["n2"]
+		l.procs["n7"].kill()
+		l.wipe("n7")
+		l.run("n7")
+		time.Sleep(10 * time.Second)
+		if states := observer.shownAs("n7"); states != "active" {
+			t.Errorf("with a new disk, n7 is %q", states)
+		}
+		l.procs["n7"].term()
+		time.Sleep(10 * time.Second)
+		if states := observer.shownAs("n7"); states != "" {
+			t.Errorf("after its stop, n7 is %q", states)
+		}
+	})
+}

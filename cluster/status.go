@@ -178,6 +178,14 @@ func (n *Node) notifySubscribers() {
 
 // Status is what this node knows of the cluster now.
 func (n *Node) Status() Status {
+	s, failed := n.status()
+	s.Members = slices.Concat(s.Members, failed)
+	slices.SortFunc(s.Members, func(a, b MemberStatus) int { return compareMembers(&a, &b) })
+	return s
+}
+
+// status is Status, but returns the failed members without a role separately.
+func (n *Node) status() (_ Status, failed []MemberStatus) {
 	v := n.view()
 	n.mu.Lock()
 	a, m, fresh := n.mu.answer, n.mu.move, n.mu.answer != nil && time.Since(n.mu.answered) <= answerFor
@@ -190,6 +198,7 @@ func (n *Node) Status() Status {
 	}
 	if a != nil {
 		s.FeatureLevel = new(settings.LevelOf(a.Settings))
+		failed = a.Failed
 	}
 	if r != nil {
 		r.status(&s)
@@ -207,7 +216,7 @@ func (n *Node) Status() Status {
 		s.Mend = repairHint(v, append(n.prober.all(), peerStatus{hello: n.hello(), last: time.Now()}))
 	}
 	s.Founding, s.Seats = s.ClusterID, s.Voters
-	return s
+	return s, failed
 }
 
 func (r *replica) status(s *Status) {
