@@ -111,3 +111,12 @@ func TestAWorkerThatWasReplacedOrHasStoppedIsNotShownAsFailed(t *testing.T) {
 		}
 	})
 }
+
+func TestAWorkerThatHasNeverHadARoleIsNotShownAsJoining(t *testing.T) {
+	bubble(t, func(l *lab) {
+		l.sevenNodes()
+		if text := l.procs["n7"].n.Status().Waiting; !strings.HasPrefix(text, "not a voter: ") {
+			t.Errorf("n7 says %q", text)
+		}
+	})
+}

@@ -212,10 +212,16 @@ func (v *StartView) place() (Action, bool) {
 		return Action{Kind: Serve, Text: l.ID + " is the leader"}, v.Departure.Intent == members.Stays
 	case l.NameAlive != "":
 		return v.stayOut()
-	case l.Stuck:
-		return Action{Kind: Park, Text: "waiting: " + l.ID + " cannot reach this node's advertised address"}, v.Departure.Intent == members.Stays
 	}
-	return Action{Kind: Park, Text: "not a voter: " + l.ID + " is the leader and will promote this node when needed"}, v.Departure.Intent == members.Stays
+	return Action{Kind: Park, Text: v.whyNoRole()}, v.Departure.Intent == members.Stays
+}
+
+// whyNoRole describes a node that the leader answers and has given no role.
+func (v *StartView) whyNoRole() string {
+	if v.Leader.Stuck {
+		return "waiting: " + v.Leader.ID + " cannot reach this node's advertised address"
+	}
+	return "not a voter: " + v.Leader.ID + " is the leader and will promote this node when needed"
 }
 
 func (v *StartView) stayOut() (Action, bool) {
@@ -272,7 +278,10 @@ func (v *StartView) join() (Action, bool) {
 			short(own), short(p.Facts.ClusterID), p.Addr)}, true
 	}
 	text := "joining through " + p.Addr
-	if !p.HasLeader && !p.Leads {
+	switch {
+	case v.Leader != nil && v.Leader.Role == None: // it has joined, and gets no state until it gets a role
+		text = v.whyNoRole()
+	case !p.HasLeader && !p.Leads:
 		text = "waiting: " + p.Name + " at " + p.Addr + " has state, but no leader yet"
 	}
 	return Action{Kind: Join, Addr: p.Addr, ClusterID: p.Facts.ClusterID, Text: text}, true
