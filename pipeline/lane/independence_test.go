@@ -1,9 +1,11 @@
 package lane
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -436,6 +438,26 @@ func TestABlockedTopicDoesNotStopAnotherOfItsTable(t *testing.T) {
 			s.checkComplete()
 		})
 	})
+}
+
+func TestOnlyATableThatAnswersIsLoggedAsRecovered(t *testing.T) {
+	for _, revoked := range []bool{false, true} {
+		var log bytes.Buffer
+		runLake(t, Options{Log: slog.New(slog.NewTextHandler(&log, nil))}, []string{"broken"}, func(s *lake) {
+			s.setFault(breaking(true, "read", "commit"))
+			s.produce(1, "broken")
+			time.Sleep(2 * lakeDeadline)
+			if revoked {
+				s.lane.Revoked(record.Partition{Topic: "broken"})
+			} else {
+				s.setFault(nil)
+			}
+			time.Sleep(3 * lakeDeadline)
+		})
+		if text := log.String(); strings.Contains(text, "sink recovered") == revoked || strings.Contains(text, "no more rows") != revoked {
+			t.Errorf("revoked is %t, and the log is:\n%s", revoked, text)
+		}
+	}
 }
 
 func TestTheFaultOfATableEndsWhenItsPartitionsAreRevoked(t *testing.T) {

@@ -189,7 +189,7 @@ func (l *Lane) setTableFault(t *table, fault *health, err error, delay time.Dura
 	}
 }
 
-// endWriteFault notes that a table takes rows again, or has none left to take.
+// endWriteFault notes that a table takes rows again.
 func (l *Lane) endWriteFault(t *table) {
 	t.undecoded = false
 	if t.writeFault.failing() && !t.readFault.failing() {
@@ -199,31 +199,32 @@ func (l *Lane) endWriteFault(t *table) {
 }
 
 // endObsoleteFaults ends the faults that no request will end, because the table's partitions were revoked, or
-// its backlog was written by another node or left to recovery.
+// its backlog was written by another node or left to recovery. Such a table may still be failing.
 func (l *Lane) endObsoleteFaults() {
-	if l.failingTables == 0 {
+	if l.failingTables == 0 || l.stopped {
 		return
 	}
-	var untracked, written []*table
 	l.mu.Lock()
+	defer l.mu.Unlock()
 	for _, t := range l.mu.tables {
 		if !t.fault().failing() {
 			continue
 		}
 		if !l.tracks(t) {
 			t.needsProbe = false
-			untracked = append(untracked, t)
+			t.readFault = health{}
 		}
 		if !slices.ContainsFunc(t.partitions, l.hasWork) {
-			written = append(written, t)
+			t.undecoded = false
+			t.writeFault = health{}
+		}
+		if !t.fault().failing() {
+			t.pollRetry = newRetryDelay()
+			l.failingTables--
 		}
 	}
-	l.mu.Unlock()
-	for _, t := range untracked {
-		l.setTableFault(t, &t.readFault, nil, 0)
-	}
-	for _, t := range written {
-		l.endWriteFault(t)
+	if l.failingTables == 0 {
+		l.opt.Log.Info("this node has no more rows for the tables that were failing", "sink", l.opt.Name, "event", true)
 	}
 }
 
