@@ -45,6 +45,12 @@ func TestMerge(t *testing.T) {
 	f("nobody else is known", "keeping up with the source at 100 records/s", true, ok("a", 0, both...), idle)
 	f("one node without Kafka", "b: Kafka unreachable (for 20s)", false, ok("a", 0, both...), away)
 	f("a sink that one node cannot write", "sink db blocked: b: no table (for 50s); 10 records pending, safe in raw", false, ok("a", 0, both...), stuck)
+	stuckLater := ok("a", 0, both...)
+	stuckLater.Sinks = []SinkStatus{{Name: "db", State: "blocked", Behind: 1, LastError: "no access", For: sec(7)}}
+	f("the oldest problem of a sink", "sink db blocked: b: no table (for 50s); 10 records pending, safe in raw", false, stuckLater, stuck)
+	awayLater := ok("a", 0, both...)
+	awayLater.State, awayLater.Reason, awayLater.For = "waiting", "Kafka unreachable", sec(2)
+	f("the oldest problem of the stream", "a and b: Kafka unreachable (for 20s)", false, awayLater, away)
 	if st := f("the only node that answers", "t/2 is not assigned to a reachable node", false, ok("a", 0, both...)); st.Partitions[0].Node != "a" {
 		t.Errorf("the partition is read by %q", st.Partitions[0].Node)
 	}

@@ -98,7 +98,8 @@ func (st *Status) join(n *NodeStatus, first, several, alone bool) {
 	// Of several nodes some may have no partition, and one may be about to end: no states of the stream.
 	idle := (n.State == "starting" || n.State == "stopped") && n.Reason == "" && several
 	unknown := (st.State == "starting" || st.State == "stopped") && st.Reason == ""
-	if first || !idle && (slices.Index(States, n.State) > slices.Index(States, st.State) || unknown) {
+	older := n.State == st.State && outlasts(n.For, st.For)
+	if first || !idle && (slices.Index(States, n.State) > slices.Index(States, st.State) || older || unknown) {
 		st.State, st.Reason, st.For = n.State, n.Reason, n.For
 		st.Summary = n.Summary
 	}
@@ -180,7 +181,7 @@ func (st *Status) joinSink(k *SinkStatus, n *NodeStatus) {
 	to.Covered, to.Behind = add(to.Covered, k.Covered), add(to.Behind, k.Behind)
 	to.SinkGaps = to.SinkGaps.plus(k.SinkGaps)
 	to.Delay, to.Done = longer(to.Delay, k.Delay), later(to.Done, k.Done)
-	if worse(k.State, to.State) {
+	if worse(k.State, to.State) || k.State == to.State && outlasts(k.For, to.For) {
 		to.State, to.LastError, to.For, to.Backoff = k.State, k.LastError, k.For, k.Backoff
 		to.Summary = k.Summary
 	}
@@ -206,6 +207,9 @@ func worse(a, b string) bool {
 	order := []string{"live", "behind", "waiting", "blocked", "paused"}
 	return slices.Index(order, a) > slices.Index(order, b)
 }
+
+// outlasts reports whether one problem has lasted longer than another. Either duration may be unknown.
+func outlasts(a, b *float64) bool { return a != nil && (b == nil || *a > *b) }
 
 func add(a, b Count) Count {
 	if a == Unknown || b == Unknown {

@@ -62,6 +62,9 @@ func (l *Lane) failUnit(u *unit, err error, now time.Time) {
 		return
 	}
 	t.undecoded = false
+	l.mu.Lock()
+	l.doubtRefusal(u.partition) // if this is the unit of a blocked topic, it now fails for another reason
+	l.mu.Unlock()
 	l.setTableFault(t, &t.writeFault, err, max(u.retry.until.Sub(now), 0))
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/objstore/storetest"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/text/plural"
 	"github.com/stream-arrow/twgd/pipeline/codec/json"
 	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/sinks"
@@ -331,7 +332,7 @@ func TestSoundTablesKeepTheirPaceBesideBrokenOnes_Slow(t *testing.T) {
 func checkBrokenComeFirst(t *testing.T, l *Lane, broken int, backlog int64) {
 	t.Helper()
 	tables := l.Tables()
-	if st, want := l.Status(), fmt.Sprintf("%d of %d tables failing; %s", broken, len(tables), errDown.Reason); st.State != waiting || st.Reason != want {
+	if st, want := l.Status(), plural.Count(broken, "table")+" failing; "+errDown.Reason; st.State != waiting || st.Reason != want {
 		t.Errorf("the sink is %s: %s", st.State, st.Reason)
 	}
 	for i, st := range tables {
@@ -438,6 +439,59 @@ func TestABlockedTopicDoesNotStopAnotherOfItsTable(t *testing.T) {
 			s.checkComplete()
 		})
 	})
+}
+
+// denying refuses some operations as a catalog does without a privilege. Other commits hang.
+func denying(operations ...string) func(context.Context, string, string) error {
+	return func(ctx context.Context, operation, topic string) error {
+		denied := &sinks.Error{Kind: sinks.Blocked, Reason: "denied"}
+		switch {
+		case !slices.Contains(operations, operation):
+			return breaking(true, "commit")(ctx, operation, topic)
+		case operation == "commit":
+			return &sinks.TopicError{Partition: record.Partition{Topic: topic}, Err: denied}
+		}
+		return denied
+	}
+}
+
+func TestABlockedTableKeepsItsDurationWhenItsReadsFailToo(t *testing.T) {
+	runLake(t, Options{}, []string{"broken"}, func(s *lake) {
+		s.setFault(denying("read", "commit"))
+		s.produce(1, "broken")
+		time.Sleep(lakeRollAge + time.Second)
+		first := s.lane.Status()
+		time.Sleep(2 * time.Minute)
+		if st := s.lane.Status(); first.State != blocked || st.State != blocked || !st.Since.Equal(first.Since) {
+			t.Errorf("the sink was %s since %v, and is %s since %v", first.State, first.Since, st.State, st.Since)
+		}
+	})
+}
+
+func TestTheStatusDropsARefusalOnceARequestHasAnotherResult(t *testing.T) {
+	for name, c := range map[string]struct {
+		denied []string
+		within time.Duration
+	}{
+		"a read succeeds":    {[]string{"read", "commit"}, 2 * maxRetryDelay},
+		"a commit times out": {[]string{"commit"}, refusedAgain + lakeRollAge + lakeDeadline},
+	} {
+		runLake(t, Options{}, []string{"broken"}, func(s *lake) {
+			s.setFault(denying(c.denied...))
+			s.produce(1, "broken")
+			time.Sleep(2 * time.Minute)
+			s.setFault(denying())
+			time.Sleep(c.within)
+			if st, table := s.lane.Status(), s.lane.Tables()[0]; st.State == blocked || table.State == blocked {
+				t.Errorf("%s: the sink is %s, and its table is %s: %s", name, st.State, table.State, table.Reason)
+			}
+			s.setFault(denying("commit"))
+			time.Sleep(3 * lakeDeadline)
+			if st := s.lane.Status(); st.State != blocked {
+				t.Errorf("%s: after another refusal, the sink is %s", name, st.State)
+			}
+		})
+	}
 }
 
 func TestOnlyATableThatAnswersIsLoggedAsRecovered(t *testing.T) {

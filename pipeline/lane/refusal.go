@@ -32,7 +32,7 @@ type refusal struct {
 	bySink  bool      // see tally
 	rows    int       // refused in a row for that reason
 	blocked time.Time // since when the topic is blocked
-	tried   time.Time // when the sink refused it last
+	tried   time.Time // when the sink refused it last; zero after doubtRefusal
 	text    string    // for the status, while it is blocked
 
 	accepted time.Time // until when it may be refused entirely, since an operator has said so
@@ -277,6 +277,17 @@ func (l *Lane) caughtUp() bool {
 // isBlockedHere reports whether the topic is blocked. One that is no longer tried has moved to another node.
 func (r *refusal) isBlockedHere() bool {
 	return r != nil && !r.blocked.IsZero() && time.Since(r.tried) < 5*refusedAgain
+}
+
+// fault describes a blocked topic.
+func (r *refusal) fault() health { return health{state: blocked, reason: r.text, since: r.blocked} }
+
+// doubtRefusal removes a blocked topic from the status until the sink refuses it again, because a later request
+// suggests that the cause has ended. The mutex is held.
+func (l *Lane) doubtRefusal(p record.Partition) {
+	if r := l.mu.refusals[topicOf(p)]; r != nil {
+		r.tried = time.Time{}
+	}
 }
 
 // blockedTopic returns the topic that has been blocked for the longest time, or nil. The mutex is held.

@@ -2,12 +2,12 @@ package lane
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/text/plural"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -62,7 +62,7 @@ func (l *Lane) Status() Status {
 	if st.State == live && (st.Behind.Lags || l.opensTables()) {
 		st.State = behind
 	}
-	if r := l.blockedTopic(); r != nil && (st.Reason == "" || l.perTable && st.State != blocked && !l.mu.health.failing()) {
+	if r := l.blockedTopic(); r != nil && (st.Reason == "" || l.perTable && !l.mu.health.failing() && r.fault().worseThan(h)) {
 		st.State, st.Reason, st.Since = blocked, r.text, r.blocked
 	}
 	if h := l.opt.Gate.Worst(); h.Reason != "" && st.Reason == "" {
@@ -105,7 +105,7 @@ func (l *Lane) Status() Status {
 }
 
 // worstTableFault returns the worst fault of any table, with the number of failing tables in its reason. It returns
-// otherwise if no table fails. The mutex is held.
+// otherwise if no table fails. The reason has no total, because a lane may know only some tables. The mutex is held.
 func (l *Lane) worstTableFault(otherwise health) health {
 	var worst *table
 	failing, tracked := 0, 0
@@ -126,7 +126,7 @@ func (l *Lane) worstTableFault(otherwise health) health {
 	}
 	h := worst.fault()
 	if tracked > 1 {
-		h.reason = fmt.Sprintf("%d of %d tables failing; %s", failing, max(tracked, failing), h.reason)
+		h.reason = plural.Count(failing, "table") + " failing; " + h.reason
 	}
 	return h
 }
@@ -201,7 +201,7 @@ func (l *Lane) tableStatus(t *table, now time.Time) TableStatus {
 // obstacle returns what holds back a partition although its table answers, or the zero value. The mutex is held.
 func (l *Lane) obstacle(p record.Partition) health {
 	if r := l.mu.refusals[topicOf(p)]; r.isBlockedHere() {
-		return health{state: blocked, reason: r.text, since: r.blocked}
+		return r.fault()
 	}
 	if hold := l.opt.Gate.HoldOf(p.Topic); hold.Blocked {
 		return health{state: blocked, reason: hold.Reason, since: hold.Since}

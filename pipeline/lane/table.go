@@ -170,6 +170,11 @@ func (l *Lane) setTableFault(t *table, fault *health, err error, delay time.Dura
 		*fault = fault.with(err, delay, now)
 	}
 	after := t.fault()
+	if fault == &t.readFault && before.state == blocked && after.state != blocked { // as when a privilege is granted
+		for _, p := range t.partitions {
+			l.doubtRefusal(p)
+		}
+	}
 	if !before.failing() && after.failing() {
 		l.failingTables++
 	} else if before.failing() && !after.failing() {
