@@ -117,3 +117,21 @@ func partitionType(_ *lake, x *repairtest.Table) {
 	x.Fields[2].Name, x.PartitionBy = "amount", []string{"amount"}
 	x.Inspect("partitioning")
 }
+
+func TestAFileThatCompactionMissesIsAWarningUntilItSucceeds(t *testing.T) {
+	l := newLake(t, startFake(t))
+	s := l.sink()
+	l.write(s, rows(p0, 0, 1))
+	file := localPath(l.dataFiles()[0].FilePath())
+	must(0, os.Rename(file, file+".away"))
+	for i := range int64(2 * compactAt) {
+		l.write(s, rows(p0, i+1, i+2))
+	}
+	if got := s.Warnings(); len(got) != 1 || !strings.Contains(got[0], l.name.String()) || !strings.Contains(got[0], "`twgd audit --values`, and then `twgd apply`") {
+		t.Errorf("the warnings are %q", got)
+	}
+	must(0, os.Rename(file+".away", file))
+	if err := s.Maintain(t.Context()); err != nil || len(s.Warnings()) > 0 {
+		t.Errorf("with the file restored, the warnings are %q: %v", s.Warnings(), err)
+	}
+}

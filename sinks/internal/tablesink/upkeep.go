@@ -2,9 +2,11 @@ package tablesink
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/process/guard"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -18,6 +20,9 @@ const (
 	// smallMerge is the size of the files up to which a merge needs so little memory that it may run beside others.
 	smallMerge = 2 << 20
 )
+
+// RepairAdvice is the remedy for a table in which maintenance has met a damaged file.
+const RepairAdvice = "run `twgd audit --values`, and then `twgd apply` to repair the table from raw"
 
 // Upkeep maintains the tables of a sink in the background, a few at a time, so that it delays no receipt. It is safe
 // for concurrent use.
@@ -63,7 +68,11 @@ func (u *Upkeep) Start(t Table, work func(context.Context) error) bool {
 		u.slots <- struct{}{}
 		err := work(u.ctx)
 		<-u.slots
-		if err != nil && u.ctx.Err() == nil {
+		switch {
+		case err == nil || u.ctx.Err() != nil:
+		case errors.Is(err, objstore.ErrNotFound):
+			u.Warn(t, u.format+" table maintenance failed, because a file is missing; "+RepairAdvice, err)
+		default:
 			u.Warn(t, u.format+" table maintenance failed; retrying after a later commit", err)
 		}
 		u.mu.Lock()
