@@ -90,7 +90,8 @@ groups:
           runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdsinkaway
 
       - alert: TwgdSinkBehind
-        expr: max without (instance, pod) (twg_sink_behind_seconds) > 1800
+        # The records of a live sink only wait for roll.age, however long that is.
+        expr: max without (instance, pod) (twg_sink_behind_seconds and twg_sink_state != 0) > 1800
         for: 5m
         labels: {severity: warning}
         annotations:

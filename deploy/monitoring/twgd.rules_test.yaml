@@ -49,6 +49,23 @@ tests:
               summary: twgd on b is unreachable
               runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgddown
 
+  - name: A live sink with a long roll.age is not behind, and one that reads its backlog is
+    interval: 1m
+    input_series:
+      - {series: 'twg_sink_behind_seconds{stream="s", sink="hourly", instance="a"}', values: "0+60x60"}
+      - {series: 'twg_sink_state{stream="s", sink="hourly", instance="a"}', values: "0x60"}
+      - {series: 'twg_sink_behind_seconds{stream="s", sink="slow", instance="a"}', values: "0+60x60"}
+      - {series: 'twg_sink_state{stream="s", sink="slow", instance="a"}', values: "1x60"}
+    alert_rule_test:
+      - {eval_time: 30m, alertname: TwgdSinkBehind, exp_alerts: []}
+      - eval_time: 50m
+        alertname: TwgdSinkBehind
+        exp_alerts:
+          - exp_labels: {severity: warning, stream: s, sink: slow}
+            exp_annotations:
+              summary: Sink slow of stream s is 50m 0s behind raw
+              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdsinkbehind
+
   - name: One alert for the late tables of a sink, whichever nodes keep them
     interval: 1m
     input_series:

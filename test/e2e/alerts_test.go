@@ -53,7 +53,7 @@ func TestAlertsWhileAllIsAway(t *testing.T) {
 	rules, err := os.ReadFile(monitoring + "twgd.rules.yaml")
 	harness.Must(t, err)
 	text := regexp.MustCompile(`(?m)^ +for: .*\n`).ReplaceAllString(string(rules), "")
-	text = strings.Replace(text, "(twg_sink_behind_seconds) > 1800", "(twg_sink_behind_seconds) > 1", 1)
+	text = strings.Replace(text, "twg_sink_state != 0) > 1800", "twg_sink_state != 0) > 1", 1)
 	file := filepath.Join(t.TempDir(), "rules.yaml")
 	harness.Must(t, os.WriteFile(file, []byte(text), 0o644))
 	prometheus, err := servers.Prometheus(t.Context(), fmt.Appendf(nil, `
