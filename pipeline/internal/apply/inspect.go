@@ -13,6 +13,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/change/period"
+	"github.com/stream-arrow/twgd/internal/change/remedy"
 	"github.com/stream-arrow/twgd/internal/process/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
@@ -218,8 +219,12 @@ func (r *rebuilder) inspectJob(ctx context.Context) (found rebuild.Inspection, e
 		return found, err
 	}
 	j.Spans, j.OnlyRepairs = r.spans(within, nil), !r.edits()
-	if found, err = j.Inspect(ctx); err == nil && found.Opened && !found.Replace {
-		err = errors.Join(r.inspectTypes(ctx, &found), r.inspectEmptiness(ctx, &found))
+	found, err = j.Inspect(ctx)
+	if err == nil && found.Opened { // a replacement also keeps the columns of the table's owner
+		err = r.inspectTypes(ctx, &found)
+	}
+	if err == nil && found.Opened && !found.Replace {
+		err = r.inspectEmptiness(ctx, &found)
 	}
 	allRetyped := len(r.opt.Retyped) > 0 && len(j.Goal.Columns) == 1 // of several topics, some may have had the type before
 	j.Goal.Unconverted = allRetyped && r.opt.Fresh && !found.Unfinished
@@ -369,6 +374,20 @@ type retypedColumn struct {
 	table sinks.TableRewriter
 }
 
+// manualRemedy says why twgd leaves the column as it is, and what its owner can do. older means that the table has rows
+// older than raw.
+func (c retypedColumn) manualRemedy(lake, older bool) string {
+	switch {
+	case lake: // the statement drops the column, whose values may be another program's
+		return fmt.Sprintf("twgd cannot give column %s the type %s, because another program has created the column, or the sink has create: false; %s, "+
+			"and add that column to the table if the sink adds none; to keep the column's type instead, add --partial.", c.Name, c.Type.Declared(), remedy.NewColumn(c.Name))
+	case older: // the statement knows no column options, and no rewrite would correct those rows
+		return fmt.Sprintf("twgd cannot give column %s the type %s, and the table has rows older than raw; convert it yourself, or let twgd do so: "+
+			"that needs create: true, and a column as twgd creates it, without NOT NULL or a default.", c.Name, c.Type.Declared())
+	}
+	return fmt.Sprintf("twgd cannot make this change to its table; repeat this command after: %s;", c.Statement)
+}
+
 // eachRetyped visits the columns of the open sink that must be altered.
 func (r *rebuilder) eachRetyped(ctx context.Context, visit func(retypedColumn) error) error {
 	g := r.job.Goal
@@ -397,18 +416,18 @@ func (r *rebuilder) eachRetyped(ctx context.Context, visit func(retypedColumn) e
 	return nil
 }
 
-// inspectTypes finds the columns that twgd may not alter. Those of a derived table may differ on purpose.
+// inspectTypes finds the retyped columns that twgd may not alter. Those that a query computes may differ on purpose, and
+// so may all columns of a derived table in a database.
 func (r *rebuilder) inspectTypes(ctx context.Context, found *rebuild.Inspection) error {
+	lake := ability.Of(r.job.Sink).BulkRewriter != nil
 	err := r.eachRetyped(ctx, func(c retypedColumn) error {
-		p := change.Problem{Kind: change.ManualAlteration, Subject: c.Statement,
-			Text: fmt.Sprintf("twgd cannot make this change to its table; repeat this command after: %s;", c.Statement)}
-		if found.Older { // the statement knows no column options, and no rewrite would correct those rows
-			p.Text = fmt.Sprintf("twgd cannot give column %s the type %s, and the table has rows older than raw; convert it yourself, or let twgd do so: "+
-				"that needs create: true, and a column as twgd creates it, without NOT NULL or a default.", c.Name, c.Type.Declared())
-		}
 		if !c.Manual {
 			r.allRows = true
-		} else if !r.job.Table.Derives() && slices.Contains(r.opt.Retyped, c.Name) && !slices.Contains(r.manual, p) {
+			return nil
+		}
+		p := change.Problem{Kind: change.ManualAlteration, Subject: c.Statement, Text: c.manualRemedy(lake, found.Older)}
+		requested := slices.Contains(r.opt.Retyped, r.sourceOf(c.Name))
+		if requested && (lake || !r.job.Table.Derives()) && !slices.Contains(r.manual, p) {
 			r.manual = append(r.manual, p)
 		}
 		return nil

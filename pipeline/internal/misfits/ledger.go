@@ -68,7 +68,8 @@ func (l *Ledger) warn(k Key) {
 		return
 	}
 	l.warned[k] = true
-	text := "values have no matching column and are stored in _extra; declare a type that fits, and run `twgd apply`"
+	text := "values have no matching column and are stored in _extra; declare a type that fits, and run `twgd apply`; " +
+		"if another program has created the column, `twgd plan` then tells you what else to change"
 	switch {
 	case k.Query == sinks.ReadAsNull:
 		text = "values do not fit their column, and a query has read them as null; declare a type that fits, and run `twgd apply`"
