@@ -157,7 +157,7 @@ type Ends struct {
 // that was ignored. The receiver logs it.
 type Notice struct {
 	Partition Partition
-	Kind      string // topic_recreated, offset_ignored, member_replaced, no_committed_offsets
+	Kind      string // topic_recreated, offset_ignored, member_replaced, no_committed_offsets, tombstones_missed
 	Text      string
 	Span      Span // if it concerns a range of offsets
 }

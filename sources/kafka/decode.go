@@ -29,6 +29,9 @@ type chunk struct {
 	gap     string
 	gapEnd  int64
 	dropped bool // the partition was revoked or rewound: discard the chunk
+
+	passed  int64 // timestamp of the last batch that was begun; 0 before the first one
+	removed hole  // the first hole in the batches that were begun
 }
 
 // done reports whether nothing is left to decode.
@@ -124,6 +127,7 @@ func (d *decoder) fill(b *record.Batch, s *slab, c *chunk) error {
 			return &fault{offset: max(c.at, k.first), err: err}
 		}
 		if k.next > c.at {
+			c.noteHole(&k)
 			if err := d.add(s, c, &k); err != nil {
 				return &fault{max(c.at, k.first), c.behind(&k), err}
 			}

@@ -67,6 +67,7 @@ type part struct {
 	end       int64  // end of the log; -1 until known
 	stall     stall
 	replica   replica
+	judgedAt  time.Time // when a hole was last checked for missed tombstones
 }
 
 type state uint8

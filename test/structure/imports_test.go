@@ -32,6 +32,7 @@ var rules = []struct{ packages, allowed string }{
 		"internal/client/iceberg/** internal/client/awsapi internal/client/awskeys internal/client/httpretry internal/client/oauth internal/objstore internal/change/remedy internal/process/scratch internal/client/tlsfiles internal/process/vnet"},
 	{"internal/ability", "internal/** sinks pipeline/codec/column"},
 	{"internal/source/cursored", "internal/** sources"},
+	{"internal/source/storedat", "internal/record"},
 	{"internal/client/glue internal/change/recast internal/table/rowdigest", "internal/** sinks pipeline/codec/column"},
 	{"internal/change internal/change/period", "internal/** sinks sinks/raw sinks/internal/** pipeline/codec/column"},
 	{"internal/change/permit internal/change/control", "internal/** lease sinks sinks/raw sinks/internal/** pipeline/codec/column"},

@@ -30,6 +30,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/process/guard"
 	"github.com/stream-arrow/twgd/internal/process/retry"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/source/storedat"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/pipeline/tracing"
@@ -153,7 +154,7 @@ func (s *Intake) read(ctx, hard context.Context) error {
 	opening, cancel := context.WithCancel(hard)
 	defer cancel()
 	stop := context.AfterFunc(ctx, cancel) // do not wait for a source that cannot be reached
-	err := s.opt.Source.Open(opening, s.startOf)
+	err := s.opt.Source.Open(storedat.With(opening, s.storedTimes), s.startOf)
 	switch {
 	case !stop() && err != nil:
 		return nil
@@ -235,6 +236,17 @@ func (s *Intake) startOf(ctx context.Context, p record.Partition, genesis func(c
 			return sources.Start{}, err
 		}
 	}
+}
+
+// storedTimes is a storedat.Times. It serves only a warning, so an error leaves a time unknown.
+func (s *Intake) storedTimes(ctx context.Context, p record.Partition, offset int64) (oldest, atOffset time.Time) {
+	head, err := s.opt.Raw.Head(ctx, p)
+	if err != nil {
+		return oldest, atOffset
+	}
+	oldest, _, _ = s.opt.Raw.Written(ctx, p, head.Genesis)
+	atOffset, _, _ = s.opt.Raw.Written(ctx, p, offset)
+	return oldest, atOffset
 }
 
 // errEarlier ends the founding of a chain, because an earlier one goes on with its records.
