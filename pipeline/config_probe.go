@@ -375,18 +375,50 @@ func (s *Config) probeRecords(ctx context.Context, sink sinks.Sink, c *SinkConfi
 				return err
 			}
 			var unfit error
+			var rejects []sinks.Reject
 			seen := false
-			err = deriveSample(limited, values, tap, b, func(rows *sinks.Batch) { // the last slice counts
-				unfit = checkRows(ctx, table, rows)
-				seen = len(rows.Records) > 0
+			err = deriveSample(limited, values, tap, b, func(s tables.Slice) { // the last slice counts
+				unfit = checkRows(ctx, table, s.Rows)
+				seen = len(s.Rows.Records) > 0
+				rejects = append(rejects, s.Rejects...)
 			})
 			*unsampled = *unsampled && (err != nil || !seen)
-			if err == nil && unfit != nil {
+			if err != nil {
+				continue
+			}
+			if unfit != nil {
 				return unfit
+			}
+			if err := t.checkRejects(ctx, b, rejects); err != nil {
+				return err
 			}
 		}
 		return nil
 	})
+}
+
+// checkRejects returns an error if decoding and queries reject all records of a sample that have a value. Once the
+// stream has started, its status has the rejects of all records, so that is only a doubt.
+func (t *Trial) checkRejects(ctx context.Context, sample *record.Batch, rejects []sinks.Reject) error {
+	withValue := 0
+	for i := range sample.Records {
+		if sample.Records[i].Value != nil {
+			withValue++
+		}
+	}
+	if len(rejects) == 0 || len(rejects) < withValue {
+		return nil
+	}
+	text := fmt.Sprintf("all sampled records of topic %s would be rejected: %s", sample.Partition.Topic, rejects[0].Cause())
+	var stored []record.Partition
+	if t.raw != nil {
+		stored, _ = t.raw.Partitions(ctx) // raw has its own probe
+	}
+	if len(stored) == 0 {
+		return &sinks.Error{Kind: sinks.Blocked, Reason: text}
+	}
+	ability.NoteDoubt(ctx, text)
+	return nil
 }
 
 // sampleValues returns the decoder of a sink's samples, or nil if its rows are not typed.
@@ -395,7 +427,7 @@ func (t *Trial) sampleValues(sink sinks.Sink, c *SinkConfig) *schema.Values {
 		return nil
 	}
 	values := apply.Following(t.cfg.valuesFor(t.bucket, c), sink, t.cfg.definitions(t.bucket))
-	if typer := ability.Of(sink).Typer; typer != nil {
+	if typer := t.cfg.typerOf(c, sink); typer != nil {
 		values.Tables = func() []sinks.Typer { return []sinks.Typer{typer} }
 	}
 	return values
@@ -411,10 +443,10 @@ func (t *Trial) sampleTap(c *SinkConfig) (*tables.Tap, error) {
 }
 
 // deriveSample decodes a batch, and calls f with each slice of its rows.
-func deriveSample(ctx context.Context, values *schema.Values, tap *tables.Tap, b *record.Batch, f func(*sinks.Batch)) error {
+func deriveSample(ctx context.Context, values *schema.Values, tap *tables.Tap, b *record.Batch, f func(tables.Slice)) error {
 	rows := lane.NewOffered(b, time.Time{}, lane.NewIDs(b.Partition)).Rows()
 	return lane.NewDeriver(values, tap, trialMaxRecord).Derive(ctx, rows, func(s tables.Slice) error {
-		f(s.Rows)
+		f(s)
 		return nil
 	})
 }

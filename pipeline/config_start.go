@@ -17,6 +17,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/source/predecessor"
 	"github.com/stream-arrow/twgd/pipeline/internal/apply"
 	"github.com/stream-arrow/twgd/pipeline/internal/sample"
+	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -233,7 +234,7 @@ func (t *Trial) findReplicaGaps(ctx context.Context, c *SinkConfig, ends predece
 		}
 		var lacks bool
 		var failed error
-		err := deriveSample(ctx, values, nil, b, func(rows *sinks.Batch) { lacks, failed = finder.LacksKeys(ctx, rows) })
+		err := deriveSample(ctx, values, nil, b, func(s tables.Slice) { lacks, failed = finder.LacksKeys(ctx, s.Rows) })
 		if err := errors.Join(err, failed); err != nil {
 			return gaps, err
 		}

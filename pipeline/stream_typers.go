@@ -23,11 +23,20 @@ func (s *Config) typers(open []sinks.Sink) (out []sinks.Typer) {
 // derivedTypers is like typers, for the sinks of derived tables.
 func (s *Config) derivedTypers(open []sinks.Sink) (out []sinks.Typer) {
 	for i, sink := range open {
-		if t := ability.Of(sink).Typer; t != nil && s.TableOf(&s.Sinks[i]) != "" {
-			out = append(out, copiedColumns{t, s.traitsOf(&s.Sinks[i])})
+		if t := s.typerOf(&s.Sinks[i], sink); t != nil && s.TableOf(&s.Sinks[i]) != "" {
+			out = append(out, t)
 		}
 	}
 	return out
+}
+
+// typerOf returns what a sink's table tells about the types of the stream's fields, or nil.
+func (s *Config) typerOf(c *SinkConfig, sink sinks.Sink) sinks.Typer {
+	table := ability.Of(sink).Typer
+	if table == nil || s.TableOf(c) == "" {
+		return table
+	}
+	return copiedColumns{table, s.traitsOf(c)}
 }
 
 // copiedColumns is a sink's table, without the columns that its query computes or renames.

@@ -290,7 +290,9 @@ func (t *Trial) check(ctx context.Context, topic record.Partition, online bool) 
 // recheck repeats the checks that have lacked a column, with the columns of the source's last records. Other records may
 // have other columns, so a query that does not fit these stays unchecked.
 func (t *Trial) recheck(ctx context.Context, topics []record.Partition, checks []TableCheck) {
-	lacksColumn := func(c TableCheck) bool { return c.Undeclared && c.Unchecked != nil && c.Unchecked != errAbsent }
+	lacksColumn := func(c TableCheck) bool {
+		return c.Undeclared && c.Unchecked != nil && c.Unchecked != errAbsent || c.Optional != "" && c.Unchecked == nil
+	}
 	if !slices.ContainsFunc(checks, lacksColumn) {
 		return
 	}
@@ -319,7 +321,7 @@ func (t *Trial) decodeLast(ctx context.Context) (topics []string) {
 	defer cancel()
 	values := t.cfg.Decode.Values(t.bucket, t.cfg.Name)
 	for b := range sample.Last(ctx, t.sampling(0, slog.New(slog.DiscardHandler)), t.raw) {
-		if deriveSample(ctx, values, nil, b, func(*sinks.Batch) {}) == nil {
+		if deriveSample(ctx, values, nil, b, func(tables.Slice) {}) == nil {
 			topics = append(topics, b.Partition.Topic)
 		}
 	}

@@ -33,6 +33,7 @@ type oldRowLab struct {
 	sink    string // its kind and options
 	columns string
 	options string // of the decoder, each followed by a comma
+	others  string // the option of the decoder
 	query   string // empty for none
 	retain  string // the option of raw, if any
 
@@ -73,7 +74,7 @@ func forEachKind(t *testing.T, kinds map[string]sinkKind, test func(*testing.T, 
 
 func newLabOf(t *testing.T, kind sinkKind) *oldRowLab {
 	dir, err := os.MkdirTemp("", "twgd") // a short path: a socket's may have 107 bytes
-	l := &oldRowLab{T: t, dir: dir, file: filepath.Join(dir, "twgd.yaml"), sink: kind(t), columns: "id: bigint, email: text",
+	l := &oldRowLab{T: t, dir: dir, file: filepath.Join(dir, "twgd.yaml"), sink: kind(t), columns: "id: bigint, email: text", others: "extra",
 		buckets: map[string]*storetest.FaultBucket{}}
 	l.must(err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
@@ -128,10 +129,10 @@ streams:
     source: {files: {from: "file://%[1]s/in", shards: 1}}
     raw: {to: "s3://bucket/raw", flush: {age: 10ms}, fold: 1s%[2]s}
     quarantine: {to: "s3://bucket/quarantine"}
-    decode: {value: {format: json, others: extra, %[7]scolumns: {%[3]s}}}
+    decode: {value: {format: json, others: %[8]s, %[7]scolumns: {%[3]s}}}
     %[4]s
     sinks: [{name: db, %[5]s%[6]s}]
-`, l.dir, l.retain, l.columns, tables, from, l.sink, l.options), 0o644))
+`, l.dir, l.retain, l.columns, tables, from, l.sink, l.options, l.others), 0o644))
 	var out, errs bytes.Buffer
 	cmd := standard.root()
 	cmd.SetArgs(append(strings.Fields(line), "-c", l.file))

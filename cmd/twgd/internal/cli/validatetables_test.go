@@ -104,3 +104,38 @@ func TestValidateChecksQueriesWithTheLastRecordsOfTheSource(t *testing.T) {
 	l.wants(exit.Incomplete, []string{"it does not fit the source's last records", `did you mean "kind"?`},
 		"validate", "--connect", "-c", l.inferring("select knid from orders"))
 }
+
+func TestValidateComparesTheRowsOfAQueryThatChangesTheTypeOfAField_Slow(t *testing.T) {
+	t.Parallel()
+	l := newLabOf(t, existingIcebergSink("ts", "timestamptz"))
+	l.columns = "id: bigint"
+	l.others = "infer"
+	l.query = `select * replace (as_timestamptz("ts", 'milliseconds') as "ts") from orders`
+	l.offer(`"ts":1700000000123`)
+	out := l.says(exit.Done, "validate --connect")
+	if strings.Contains(out, "no records were compared") {
+		t.Errorf("the record was not used:\n%s", out)
+	}
+}
+
+func TestValidateChecksOptionalFieldsWithTheLastRecordsOfTheSource(t *testing.T) {
+	t.Parallel()
+	const unchecked = "optional fields that have not arrived"
+	l := newLab(t)
+	file := l.inferring(`select * replace (as_timestamptz(\"ts\", 'milliseconds') as \"ts\") from orders`)
+	l.wants(exit.Done, []string{unchecked}, "validate", "--connect", "-c", file)
+	l.produce(`{"ts": 1700000000123, "kind": "view"}`)
+	if out := l.wants(exit.Done, []string{"kind text"}, "validate", "--connect", "-c", file); strings.Contains(out, unchecked) {
+		t.Errorf("the record was not used:\n%s", out)
+	}
+}
+
+func TestValidateReportsThatNoSampledRecordCanBeDecoded_Slow(t *testing.T) {
+	t.Parallel()
+	l := newLabOf(t, icebergSink)
+	l.options = "unwrap: debezium, "
+	l.offer("", "")
+	l.says(exit.Failed, "validate --connect", "all sampled records of topic orders would be rejected", "set unwrap to connect or remove it")
+	l.options = ""
+	l.says(exit.Done, "validate --connect")
+}
