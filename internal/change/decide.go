@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/stream-arrow/twgd/internal/change/period"
+	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/text/plural"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 )
@@ -39,7 +40,7 @@ func Decide(f *Facts, o *Options) []Step {
 		}
 		// A rewrite ends with a fill, and running nodes fill the sinks that they know, unless those are blocked.
 		if (len(rewrite.Reasons) == 0 || rewrite.Optional) && k.Lacks > 0 && !k.Paused && (!o.Nodes.Running || len(k.Written) == 0 || k.Stuck) {
-			fills = append(fills, Step{Kind: Fill, Sink: k.Name, Text: "load " + plural.Count(k.Lacks, "record") + " from raw", Records: k.Lacks})
+			fills = append(fills, Step{Kind: Fill, Sink: k.Name, Text: "load " + f.countRecords(k.Lacks) + " from raw", Records: k.Lacks})
 		}
 	}
 	steps = slices.Concat(steps, fills, slices.DeleteFunc(slices.Clone(f.Found), isRewrite))
@@ -147,7 +148,7 @@ func (f *Facts) rewrite(k *Sink, e Edit, o *Options) Step {
 		if e.Pending() && s.Spans != nil {
 			s.Records = f.sizeOfTables(tables, k)
 		}
-		s.Text = "rewrite " + plural.Count(s.Records, "record") + " from raw"
+		s.Text = "rewrite " + f.countRecords(s.Records) + " from raw"
 	}
 	if k.Kept && e.Pending() {
 		s.Text += ", also with the edits that applied only to newer rows"
@@ -269,6 +270,17 @@ func (f *Facts) size(spans Spans, k *Sink) int64 {
 		return all
 	}
 	return max(chosen, k.Offsets)
+}
+
+// countRecords describes the records at a number of offsets. In Kafka, transactions and compaction leave offsets without a
+// record, and only reading raw would tell how many.
+func (f *Facts) countRecords(offsets int64) string {
+	for p := range f.Raw {
+		if offsets > 0 && record.SourceKind(p.Cluster) == "kafka" {
+			return "up to " + plural.Count(offsets, "record")
+		}
+	}
+	return plural.Count(offsets, "record")
 }
 
 func (k *Sink) meanwhile(e Edit) string {

@@ -82,6 +82,17 @@ func TestDecide(t *testing.T) {
 	}
 }
 
+func TestOffsetsOfKafkaAreAnUpperBoundOfItsRecords(t *testing.T) {
+	for cluster, want := range map[string]string{"MkU3OEVB": "rewrite up to 100 records from raw", "files:in": "rewrite 100 records from raw"} {
+		in := loaded()
+		in.Raw = map[record.Partition]record.Span{{Cluster: cluster, Topic: "orders"}: {To: 100}}
+		in.db.OtherQuery = true
+		if got := Decide(in.Facts, in.Options)[0].Text; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 func TestSettingsHaveNoDefaultsOrCredentials(t *testing.T) {
 	got := SettingsOf(&struct {
 		DSN  string    `yaml:"dsn"`

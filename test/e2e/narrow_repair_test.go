@@ -307,7 +307,7 @@ func TestRepairWritesOnlyTheDamagedTables_Long(t *testing.T) {
 			m := newManyTables(t, format)
 			untouched := m.untouched("users", "items")
 			m.loseFile("orders_eu")
-			m.twgd(3, "plan --check", "rewrite 10 records", "affects 1 of 3 tables: ", "orders\n")
+			m.twgd(3, "plan --check", "rewrite up to 10 records", "affects 1 of 3 tables: ", "orders\n")
 			m.twgd(0, "apply --yes", "10 rows rewritten")
 			m.audited()
 
@@ -343,7 +343,7 @@ func TestNewTypeWritesOnlyTheTablesWithTheField_Long(t *testing.T) {
 			m := newManyTables(t, format)
 			untouched := m.untouched("users", "items")
 			field := m.retype()
-			m.twgd(0, "apply --yes", "rewrite 10 records", "affects 1 of 3 tables: ", "10 rows rewritten")
+			m.twgd(0, "apply --yes", "rewrite up to 10 records", "affects 1 of 3 tables: ", "10 rows rewritten")
 			m.hasCode(field, `"7"`)
 
 			m.send("orders_us", `,"size":7`)

@@ -200,7 +200,7 @@ func TestPlanNamesTheFirstOfManyDamagedTables_Slow(t *testing.T) {
 	m := newManyTables(t, "a", "b", "c", "d", "e", "f", "g", "h")
 	untouched := m.untouched("b")
 	m.loseFiles("a", "c", "d", "e", "f", "g", "h")
-	m.run(exit.Done, "apply --yes", "rewrite 14 records",
+	m.run(exit.Done, "apply --yes", "rewrite up to 14 records",
 		"affects 7 of 8 tables: s3://lake/a, s3://lake/c, s3://lake/d, s3://lake/e, s3://lake/f and 2 more\n", "14 rows rewritten")
 	untouched()
 	m.complete()
