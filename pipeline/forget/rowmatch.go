@@ -163,7 +163,8 @@ func (c *condition) inRow(row sinks.StoredRow, sources sourceOf) (v verdict, has
 			}
 		}
 		named := slices.Contains(c.roots, field)
-		if field == "" || !named && field != column.Extra && c.roots[0] != "*" {
+		spelled := slices.ContainsFunc(c.roots, func(root string) bool { return strings.EqualFold(root, field) })
+		if field == "" || !spelled && field != column.Extra && c.roots[0] != "*" {
 			continue
 		}
 		hasField = hasField || named && certain
@@ -171,6 +172,8 @@ func (c *condition) inRow(row sinks.StoredRow, sources sourceOf) (v verdict, has
 			if c.path.Match(path) {
 				hasField = hasField || sources == nil || certain && c.roots[0] != "*" // a query may have dropped the field at another depth
 				hasValue = hasValue || leaf.Kind != sinks.ValueNull
+			}
+			if c.anyCase.Match(path) { // another spelling can match, but does not show that the row has the field
 				v = max(v, c.compare(leaf))
 			}
 		})

@@ -40,12 +40,14 @@ func ParseCondition(text string) (Condition, error) {
 
 // condition is a compiled Condition.
 type condition struct {
-	field  string
-	path   *regexp.Regexp // matches names that are each preceded by a dot
-	roots  []string       // the first name of the path, and its synonyms
-	text   string
-	number *big.Rat // nil unless text is a JSON number
-	near   float64  // number, rounded
+	field string
+	path  *regexp.Regexp // matches names that are each preceded by a dot
+	// anyCase is path for all spellings of the names. Queries and some sinks treat those as one field.
+	anyCase *regexp.Regexp
+	roots   []string // the first name of the path, and its synonyms
+	text    string
+	number  *big.Rat // nil unless text is a JSON number
+	near    float64  // number, rounded
 }
 
 var jsonNumber = regexp.MustCompile(`^-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d{1,3})?$`)
@@ -60,7 +62,7 @@ func (c Condition) compile(synonyms ...[]string) condition {
 			pattern += `\.` + anyName(name, synonyms)
 		}
 	}
-	out := condition{field: c.Field, path: regexp.MustCompile(pattern + "$"), text: c.Value}
+	out := condition{field: c.Field, path: regexp.MustCompile(pattern + "$"), anyCase: regexp.MustCompile("(?i)" + pattern + "$"), text: c.Value}
 	root, _, _ := strings.Cut(c.Field, ".")
 	out.roots = []string{root}
 	for _, group := range synonyms {
@@ -109,7 +111,7 @@ func holds(all []condition, document []byte) (bool, error) {
 	met := make([]bool, len(all))
 	err := walk(d, make([]byte, 0, 128), func(path []byte, text string, number bool) {
 		for i := range all {
-			met[i] = met[i] || all[i].equals(text, number) && all[i].path.Match(path)
+			met[i] = met[i] || all[i].equals(text, number) && all[i].anyCase.Match(path)
 		}
 	})
 	if _, end := d.ReadToken(); err != nil || end != io.EOF {

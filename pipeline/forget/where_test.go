@@ -12,6 +12,7 @@ func TestConditions(t *testing.T) {
 		{"a.b=x", `{"a.b":"x"}`, "match"},
 		{"a.b=x", `{"a":[{"b":"y"},{"b":["x"]}]}`, "match"},
 		{"a.b=x", `{"b":"x","a":{"bb":"x","b":"X"},"c":{"a":{"b":"x"}}}`, "none"},
+		{"a.email=x", `{"A":{"Email":"x"}}`, "match"},
 		{"*.b=x", `{"b":"x"}`, "match"},
 		{"a.*.b=x", `{"a":{"c":{"d":{"b":"x"}}}}`, "match"},
 		{"*.b=x", `{"ab":"x"}`, "none"},
