@@ -136,12 +136,8 @@ func (f *Facts) rewrite(k *Sink, e Edit, o *Options) Step {
 	if e.Pending() {
 		k.describeEffects(&s)
 	}
-	if k.Older && len(k.Damage)+len(k.Findings) > 0 {
+	if k.RepairsAroundOldRows() {
 		s.Warn("rows older than raw cannot be written again; if the sink has lost those too, restore it from a backup first")
-		if k.Settings[Query] != "" {
-			s.Warn("if the table went back to a version from before a mask, its rows older than raw have their unmasked values again, " +
-				"and this step does not mask them")
-		}
 	}
 	if s.Text = "rewrite the records of the range from raw"; !ranged {
 		s.Records = f.size(s.Spans, k)
@@ -219,6 +215,9 @@ func (f *Facts) addRepairs(s *Step, k *Sink) {
 		}
 	}
 }
+
+// RepairsAroundOldRows reports whether the sink needs a repair, which cannot reach its rows older than raw.
+func (k *Sink) RepairsAroundOldRows() bool { return k.Older && len(k.Damage)+len(k.Findings) > 0 }
 
 // RestartsRewrite reports whether all rows are rewritten only because a rewrite is unfinished. A sink with several
 // tables continues with those that the rewrite had selected.

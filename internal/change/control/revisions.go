@@ -34,6 +34,11 @@ func (r Revisions) Replaces(revision string) bool {
 	})
 }
 
+// HadOtherQueries reports whether an apply has replaced the SQL of the sink.
+func (r Revisions) HadOtherQueries() bool {
+	return slices.ContainsFunc(r.Replaced, func(old string) bool { return queriesOf(old) != queriesOf(r.Applied) })
+}
+
 // Recognizes returns the position of the applied queries among some revisions, or else that of replaced ones, or -1.
 func (r Revisions) Recognizes(revisions []string) int {
 	applied := slices.IndexFunc(revisions, func(revision string) bool { return queriesOf(revision) == queriesOf(r.Applied) })

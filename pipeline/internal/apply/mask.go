@@ -14,6 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/text/plural"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
+	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -257,4 +258,28 @@ func (r *rebuilder) tryMask(ctx context.Context, found rebuild.Inspection) *chan
 	}
 	m.Effect.Offsets = r.maskedRows
 	return m
+}
+
+// warnOfUnmasking adds a warning to a repair if earlier versions of the table may have values that its query hides: the
+// query changes or removes a field, and the sink has not always had that query.
+func (a *executor) warnOfUnmasking(ctx context.Context, step *change.Step, tap *tables.Tap) error {
+	if step.Kind != change.Rewrite || !a.sink(step.Sink).RepairsAroundOldRows() || !a.revisions[step.Sink].stored.HadOtherQueries() || !tap.Derives() {
+		return nil
+	}
+	for _, topic := range record.Topics(slices.Collect(maps.Keys(a.facts.Raw))) {
+		stream, _, err := a.Config.Decode.Known(ctx, a.Bucket, a.Config.Name, topic, false)
+		if err != nil {
+			return err
+		}
+		fromStream, err := tap.Compare(ctx, "", stream)
+		if err != nil {
+			return err
+		}
+		if len(fromStream.Columns) > 0 {
+			step.Warn("if the table went back to a version from before a mask, its rows older than raw have their unmasked values again, " +
+				"and this step does not mask them")
+			return nil
+		}
+	}
+	return nil
 }

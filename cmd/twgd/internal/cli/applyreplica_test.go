@@ -50,8 +50,30 @@ func TestRepairOfADroppedReplicaWarnsOfItsOldRows_Slow(t *testing.T) {
 }
 
 func TestRepairOfAMaskedTableWarnsOfUnmaskedOldRows_Slow(t *testing.T) {
-	l := newMaskLab(t, "from: hidden, ", replicaByK)
+	l := newMaskLab(t, "", replicaByK)
+	l.edited(l.file, "name: people, ", "name: people, from: hidden, ")
+	l.ok("apply", "--yes")
 	l.expire(2, 10)
 	l.must(os.RemoveAll(l.dir + "/people"))
 	l.says(exit.Done, "have their unmasked values again", "plan")
+}
+
+func TestRepairDoesNotWarnOfUnmaskedRowsUnlessAMaskWasAdded_Slow(t *testing.T) {
+	const filter = "select * from orders where id >= 0"
+	const mask = "select * replace (md5(email) as email) from orders"
+	for name, queries := range map[string][2]string{"an added filter": {"", filter}, "a mask from the start": {mask, mask}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			l := newLabOf(t, deltaSink)
+			l.query = queries[0]
+			l.load("")
+			l.query = queries[1]
+			l.says(exit.Done, "apply --yes")
+			l.expire()
+			delete(l.buckets, "db")
+			if out := l.says(exit.Done, "plan", "rows older than raw cannot be written again"); strings.Contains(out, "unmasked") {
+				t.Errorf("the plan is\n%s", out)
+			}
+		})
+	}
 }
