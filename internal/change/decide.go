@@ -32,7 +32,12 @@ func Decide(f *Facts, o *Options) []Step {
 			edit = Edit{}
 		}
 		if edit.Pending() && (o.NewRowsOnly || edit.NewRows || k.AppendOnly || f.NoRaw) {
-			steps, edit = append(steps, f.keep(k, edit)), Edit{}
+			keep := f.keep(k, edit)
+			steps = append(steps, keep)
+			if keep.Blocked != "" { // a rewrite would repeat the refused edit
+				continue
+			}
+			edit = Edit{}
 		}
 		rewrite := f.rewrite(k, edit, o)
 		if len(rewrite.Reasons) > 0 {
