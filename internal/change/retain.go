@@ -82,6 +82,9 @@ func (f *Facts) expire(k *Sink) []Step {
 	} else {
 		s.Effects = []string{"the rows that are deleted now could not be counted: " + e.Untried}
 	}
+	if k.Older {
+		s.Effects = append(s.Effects, "rows older than raw expire in groups, each when its newest record is "+describePeriod(k.Keeps)+" old, so some older rows may stay until then")
+	}
 	s.Effects = append(s.Effects, e.Notes...)
 	return []Step{s}
 }

@@ -19,6 +19,8 @@ func TestOnlyANewOrShorterRetentionOfExistingRowsIsALoss(t *testing.T) {
 	}{
 		{90 * day, 90 * day, Destination{}, ""},
 		{0, 90 * day, Destination{Expiring: rows}, "retain: forever -> 90d, blocked true: [100 rows are deleted now]"},
+		{0, 90 * day, Destination{Expiring: rows, Older: true}, "retain: forever -> 90d, blocked true: [100 rows are deleted now " +
+			"rows older than raw expire in groups, each when its newest record is 90d old, so some older rows may stay until then]"},
 		{90 * day, 30 * day, Destination{Expiring: &Expiring{}}, "retain: 90d -> 30d, blocked true: [0 rows are deleted now]"},
 		{0, 90 * day, Destination{}, "retain: forever -> 90d, blocked true: [the rows that are deleted now could not be counted: the sink was not inspected]"},
 		{90 * day, 365 * day, Destination{}, "retain: 90d -> 365d, blocked false: [rows that have expired do not come back]"},
