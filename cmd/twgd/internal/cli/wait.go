@@ -106,6 +106,14 @@ func parseThrough(text string, now time.Time) (time.Time, error) {
 	return t.Add(time.Second - 1).Truncate(time.Second).UTC(), nil
 }
 
+// describe says how far the tables are. Before the wanted time has come, the command does not read them.
+func (t *waitTarget) describe(c pipeline.Completeness) string {
+	if c.Through.IsZero() && time.Now().Before(t.Wanted) {
+		return termtext.Line(c.HeldBy)
+	}
+	return "it is " + describeCompleteness(c)
+}
+
 // waitProgress returns a function that prints what holds the time back. It prints the first reason at once, and later
 // ones only after a pause, because their numbers keep changing.
 func waitProgress(to io.Writer, target *waitTarget) func(pipeline.Completeness) {
@@ -113,8 +121,8 @@ func waitProgress(to io.Writer, target *waitTarget) func(pipeline.Completeness) 
 	var last string
 	var printed time.Time
 	return func(c pipeline.Completeness) {
-		if text := describeCompleteness(c); text != last && c.HeldBy != "" && time.Since(printed) >= pause {
-			fmt.Fprintf(to, "waiting until %v is complete through %s; it is %s\n", target, target.Wanted.Format(time.RFC3339), text)
+		if text := target.describe(c); text != last && c.HeldBy != "" && time.Since(printed) >= pause {
+			fmt.Fprintf(to, "waiting until %v is complete through %s; %s\n", target, target.Wanted.Format(time.RFC3339), text)
 			last, printed = text, time.Now()
 		}
 	}
@@ -139,7 +147,7 @@ func showWaitResult(cmd *cobra.Command, t *waitTarget) error {
 	if err != nil || t.Complete {
 		return err
 	}
-	return exit.With(exit.Audit, fmt.Errorf("timed out waiting until %v is complete through %s; it is %s", t, t.Wanted.Format(time.RFC3339), describeCompleteness(t.Completeness)))
+	return exit.With(exit.Audit, fmt.Errorf("timed out waiting until %v is complete through %s; %s", t, t.Wanted.Format(time.RFC3339), t.describe(t.Completeness)))
 }
 
 // awaitTables reads the source, raw and the tables itself.
