@@ -402,6 +402,8 @@ func (f *forgotten) write(to io.Writer) error {
 		fmt.Fprintln(to, "no records matched in raw or the sinks' current rows; any matches in old files and the quarantine were removed")
 	case f.Empty():
 		fmt.Fprintln(to, "no records matched in raw or the sinks")
+	case f.Records == 0 && f.AllRows() > 0:
+		fmt.Fprintf(to, "no records matched in raw; rows were removed from the sinks: %s\n", rowsBySink(f.Rows))
 	default:
 		older := " (including rows older than raw)"
 		if f.Incomplete() { // the following lines say which rows are left

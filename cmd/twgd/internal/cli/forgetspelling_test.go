@@ -22,3 +22,14 @@ func TestErasureMatchesAFieldNameInAnyCase_Slow(t *testing.T) {
 		}
 	}
 }
+
+func TestErasureOfOldRowsNamesAMisspelledFieldAndCountsOnlyRows_Slow(t *testing.T) {
+	t.Parallel()
+	l := newLabOf(t, deltaSink)
+	l.load("")
+	l.expire()
+	l.says(exit.Audit, "forget --where emial="+address(0), "check the spelling of the field")
+	id := strings.Fields(l.says(exit.Done, "forget --yes --no-wait --where email="+address(0)))[1]
+	l.says(exit.Done, "run --once")
+	l.says(exit.Done, "forget --request "+id, "no records matched in raw; rows were removed from the sinks: db 1")
+}
