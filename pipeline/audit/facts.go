@@ -245,7 +245,7 @@ func (r *Report) WriteText(to io.Writer) error {
 		fmt.Fprintln(to, r.Source.summary())
 	}
 	if r.Values != nil {
-		fmt.Fprintln(to, r.Values.summary(r.Sole))
+		fmt.Fprintln(to, r.Values.summary(r.Sole, len(r.Sinks)))
 	}
 	w := tabwriter.NewWriter(to, 2, 0, 2, ' ', 0)
 	if r.Sole {

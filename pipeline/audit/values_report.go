@@ -226,7 +226,7 @@ func (j *judge) countField(f FieldReport, n int64) {
 }
 
 // summary is the second line of the report.
-func (v *ValuesReport) summary(sole bool) string {
+func (v *ValuesReport) summary(sole bool, sinks int) string {
 	with := "raw"
 	if sole {
 		with = "the source"
@@ -250,6 +250,9 @@ func (v *ValuesReport) summary(sole bool) string {
 	}
 	if v.Expired > 0 {
 		text += fmt.Sprintf("; %s no longer in %s and could not be compared", plural.Phrase(v.Expired, "offset is", "offsets are"), with)
+		if sinks > 1 {
+			text += " (summed over all sinks)"
+		}
 	}
 	if v.Sampled {
 		text += "; SAMPLED: other rows were not compared"

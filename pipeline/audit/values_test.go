@@ -248,3 +248,12 @@ func TestTheTablesOfAReportOmitWhatWasNotLookedUp(t *testing.T) {
 		t.Errorf("the report is\n%s\nwant it to end with%s", &text, want)
 	}
 }
+
+func TestExpiredOffsetsOfSeveralSinksAreCalledASum(t *testing.T) {
+	report := ValuesReport{Expired: 900}
+	for sinks, want := range map[int]bool{1: false, 3: true} {
+		if text := report.summary(false, sinks); strings.HasSuffix(text, "(summed over all sinks)") != want {
+			t.Errorf("with %d sinks: %s", sinks, text)
+		}
+	}
+}
