@@ -115,12 +115,8 @@ func (s *RawReader) auditWithoutRaw(o *audit.Options) {
 	switch {
 	case s.Config.keepsCursors():
 		journal := s.Config.journal(s.Bucket, s.Raw, client)
-		journal.Lost = func(ctx context.Context, gap *record.Batch) error {
-			if gap.Gap != relay.Deleted { // it was recorded when it was first read
-				return nil
-			}
-			return lost(ctx, gap)
-		}
+		journal.Lost = lost
+		journal.OnlyNewGaps = true
 		o.Journal, o.Reread = journal, journal.Read
 	case rereadable && s.Config.Sole():
 		o.Reread = (&relay.Reader{Source: source, Raw: s.Raw, Client: client, Lost: lost}).Read

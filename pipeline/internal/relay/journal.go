@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,10 +22,12 @@ type Journal struct {
 	Deps   sources.Deps
 	// Lost is as in Reader.
 	Lost func(ctx context.Context, gap *record.Batch) error
+	// OnlyNewGaps means that Lost is not called for the gaps that were recorded when their offsets were first read.
+	OnlyNewGaps bool
 }
 
-// Deleted is the reason of a gap that is found by reading again.
-const Deleted = "the source deleted these records before they were read again"
+// deletedReason is that of a gap that is found by reading again.
+const deletedReason = "the source deleted these records before they were read again"
 
 // note stores the offsets and cursors of batches, like sinks.Raw.Append.
 func (j *Journal) note(ctx context.Context, p record.Partition, batches []*record.Batch) (sinks.Stored, error) {
@@ -110,14 +113,14 @@ func number(records []record.Record, next int64) {
 
 // Read calls f with the batches of a span, as sinks.Raw describes it.
 func (j *Journal) Read(ctx context.Context, p record.Partition, s record.Span, f func(*record.Batch) error) error {
-	pass := func(b *record.Batch) error {
+	pass := func(b *record.Batch, lost bool) error {
 		if b.Span().Empty() || !b.Span().Overlaps(s) {
 			return nil
 		}
 		b.Partition, b.LeaderEpoch = p, -1
 		b = b.Weigh(nil).Slice(s.From, s.To)
 		defer b.Release()
-		if b.Gap != "" {
+		if lost {
 			if err := j.Lost(ctx, b); err != nil {
 				return err
 			}
@@ -125,14 +128,12 @@ func (j *Journal) Read(ctx context.Context, p record.Partition, s record.Span, f
 		return f(b)
 	}
 	return j.walk(ctx, p, s, func(c raw.Commit, records []record.Record) error {
-		first, reason := c.Next-int64(len(records)), c.Gap
-		if reason == "" {
-			reason = Deleted
-		}
-		if err := pass(&record.Batch{First: c.First, Next: first, Gap: reason}); err != nil {
+		first := c.Next - int64(len(records))
+		gap := &record.Batch{First: c.First, Next: first, Gap: cmp.Or(c.Gap, deletedReason)}
+		if err := pass(gap, c.Gap == "" || !j.OnlyNewGaps); err != nil {
 			return err
 		}
-		return pass(&record.Batch{First: first, Next: c.Next, Records: records})
+		return pass(&record.Batch{First: first, Next: c.Next, Records: records}, false)
 	})
 }
 

@@ -113,3 +113,17 @@ func TestCommitAfterExpiredOnesHasOnlyItsOwnRecords(t *testing.T) {
 		t.Error("further records are accepted, although no commit has expired")
 	}
 }
+
+func TestOnlyNewGapsLeavesOutTheRecordedOnes(t *testing.T) {
+	j := journalOf(t, &alphabet{deleted: 2})
+	j.OnlyNewGaps = true
+	var lost []record.Span
+	j.Lost = func(_ context.Context, gap *record.Batch) error {
+		lost = append(lost, gap.Span())
+		return nil
+	}
+	err := j.Read(t.Context(), letters, record.Span{To: 9}, func(*record.Batch) error { return nil })
+	if err != nil || len(lost) != 1 || lost[0] != (record.Span{To: 2}) {
+		t.Errorf("the lost offsets are %v: %v", lost, err)
+	}
+}
