@@ -257,7 +257,7 @@ func TestPartitionOfAKilledNodeIsAdopted_Long(t *testing.T) {
 	harness.Await(t, "twgd recover to count the record that Parquet lacks", adoptionPatience, func() (string, bool) {
 		_, out := other.Ask("recover", "-o", "json")
 		var backlog []struct{ Records int }
-		_ = json.Unmarshal([]byte(out), &backlog)
+		_ = json.Unmarshal([]byte(out[max(strings.Index(out, "[\n"), 0):]), &backlog) // after a warning about the killed node
 		return out, len(backlog) > 1 && backlog[1].Records == 1
 	})
 	c.drained(other, killed)
