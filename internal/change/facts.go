@@ -228,7 +228,7 @@ func (f *Facts) EditOf(k *Sink) (e Edit) {
 
 func (f *Facts) compare(e *Edit, old Settings, k *Sink) {
 	now := k.Settings
-	filled := fillable(old, now)
+	filled := slices.DeleteFunc(fillable(old, now), func(name string) bool { return f.onlyRetypes(k, old, name) })
 	e.Filled = appendNew(e.Filled, filled...)
 	for _, path := range now.Differences(old) {
 		if k.editsSomeTables(path, old) {
@@ -264,6 +264,22 @@ func fillable(old, now Settings) (names []string) {
 		}
 	}
 	return names
+}
+
+// onlyRetypes reports whether a new declaration gives an existing column another type, and no topic can have kept that
+// field in _extra for lack of a column.
+func (f *Facts) onlyRetypes(k *Sink, old Settings, name string) bool {
+	retyped := k.Begun != nil && slices.Contains(k.Begun.Retyped, name)
+	added := false
+	for _, c := range f.Columns {
+		if c.Name == name && !c.OfKey {
+			retyped = retyped || c.From != ""
+			added = added || c.From == ""
+		}
+	}
+	// If the stream infers columns, a topic that lacks one has not had the field.
+	infers := (old[othersKey] == "infer" || old[othersKey] == "json") && old["decode.evolve"] != "extra"
+	return retyped && (infers || !added)
 }
 
 // switchesTable reports whether the settings show that from or unnest was added or removed.

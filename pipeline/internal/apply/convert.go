@@ -89,20 +89,15 @@ func (r *rebuilder) columnsWithFilled(ctx context.Context, p record.Partition) (
 }
 
 // noteFilled adds the newly declared columns to the job's goal. The job no longer converts if the sink's rows have one of
-// them under another name, or lack the column _extra. That does not apply if the declaration only gives an existing
-// column another type, because the rows then have its values in that column.
+// them under another name, or lack the column _extra.
 func (r *rebuilder) noteFilled() {
 	j := r.job
 	var filled []string
 	for _, shape := range j.Goal.Columns {
 		for _, f := range shape.Fields {
-			source := r.sourceOf(f.Name)
-			switch {
-			case !slices.Contains(r.opt.Filled, source):
-			case source == f.Name && shape.Index(column.Extra) >= 0:
+			if source := r.sourceOf(f.Name); slices.Contains(r.opt.Filled, source) {
+				j.Converts = j.Converts && source == f.Name && shape.Index(column.Extra) >= 0
 				filled = append(filled, f.Name)
-			case !slices.Contains(r.opt.Retyped, source):
-				j.Converts = false
 			}
 		}
 	}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
@@ -175,7 +176,10 @@ func TestDeclaringAnInferredColumnRetypesOldRowsUnderAnotherName_Slow(t *testing
 		l.load(`"qty":"3"`, `"qty":"12"`)
 		l.expire()
 		l.columns += ", qty: bigint"
-		l.says(exit.Done, "apply --yes", "rows older than raw get the new type from their stored values")
+		out := l.says(exit.Done, "apply --yes", "rows older than raw get the new type from their stored values")
+		if strings.Contains(out, "from _extra") {
+			t.Errorf("the plan promises values from _extra:\n%s", out)
+		}
 		l.has("amount", func(id int) string { return map[int]string{0: "3", 1: "12"}[id] })
 		l.isSettled()
 	})
