@@ -185,6 +185,21 @@ func TestDeclaringAnInferredColumnRetypesOldRowsUnderAnotherName_Slow(t *testing
 	})
 }
 
+// A declared column accepts other values than an inferred one, so even the same type can change rows.
+func TestDeclaringTheInferredTypeMovesMisfitsIntoTheColumn_Slow(t *testing.T) {
+	t.Parallel()
+	l := newLabOf(t, deltaSink)
+	l.others = "infer"
+	l.load(`"paid":false`)
+	l.load(`"paid":"yes"`)
+	l.has("paid", func(id int) string { return map[int]string{0: "false"}[id] })
+	l.columns += ", paid: boolean"
+	l.says(exit.Done, "plan --new-rows-only", "only new rows follow the edit")
+	l.says(exit.Done, "apply --yes", "column paid: 1 value would change")
+	l.has("paid", func(id int) string { return map[int]string{0: "false", 1: "true"}[id] })
+	l.isSettled()
+}
+
 func TestCodesInOldRowsBecomeNumbersOnlyWithAFlag_Slow(t *testing.T) {
 	forEachKind(t, lakeKinds, retypeCodes)
 }
