@@ -59,7 +59,10 @@ func (a *assignment) read(ctx context.Context) *openReader {
 		}
 		a.halted.Store(haltAt(a.next, err))
 		var pause time.Duration
-		if !errors.Is(err, ErrReopen) {
+		if errors.Is(err, ErrReopen) {
+			// The origin may get records that no Reader sees, so the log counts as behind until the next one reaches its end.
+			a.source.queue.add(a.partition, nil, max(a.next+1, a.lost.End))
+		} else {
 			pause = hold.set(err)
 		}
 		if a.unconfirmed { // the next Reader acknowledges them, with its first piece

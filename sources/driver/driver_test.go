@@ -67,6 +67,22 @@ func TestReconnectsAtTheLastCursor(t *testing.T) {
 	})
 }
 
+func TestLogIsBehindUntilItsNewReaderReachesTheEnd(t *testing.T) {
+	reading(t, 0, driver.Options{}, sources.Deps{}, func(t *testing.T, m *memory, r *sourcetest.Reader) {
+		p := r.Only()
+		r.Source.Pause() // so that the records are not stored, and the new Reader must wait
+		m.add(3)
+		r.Until("the end", func() bool { return r.Ends[p] == 3 })
+		m.with(func() { m.reopen = true })
+		r.For(time.Minute)
+		if r.Ends[p] != 4 || len(r.Held) > 0 {
+			t.Errorf("without a Reader, the end is %d and the holds are %v; want a lag of one, and no hold", r.Ends[p], r.Held)
+		}
+		r.Source.Resume()
+		r.Until("the true end", func() bool { return r.Total() == 3 && r.Ends[p] == 3 })
+	})
+}
+
 func TestReadAheadIsBounded(t *testing.T) {
 	const limit = 2000
 	reading(t, 0, driver.Options{}, sources.Deps{Ahead: func() int64 { return limit }}, func(t *testing.T, m *memory, r *sourcetest.Reader) {

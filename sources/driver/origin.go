@@ -107,7 +107,7 @@ type Options struct {
 }
 
 // ErrReopen is returned by Read to get a new Reader once the earlier pieces are stored. It is not
-// reported, and causes no pause.
+// reported, and causes no pause. The log has a lag until the new Reader returns a piece with End.
 var ErrReopen = errors.New("the reader must be reopened")
 
 // Blocked marks an error that needs an operator, such as refused credentials. The status shows the

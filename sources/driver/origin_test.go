@@ -18,6 +18,7 @@ type memory struct {
 	records []sources.Record
 	logs    int
 	fail    error // returned by Logs, Open and Read
+	reopen  bool  // makes the next Read return driver.ErrReopen
 	edit    func(*driver.Piece)
 	opened  []string // cursors
 	acks    []string
@@ -93,6 +94,10 @@ func (r *memoryReader) Read(ctx context.Context) (driver.Piece, error) {
 func (r *memoryReader) poll() (piece driver.Piece, ok bool, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.reopen {
+		r.reopen = false
+		return piece, false, driver.ErrReopen
+	}
 	if r.fail != nil || r.ended && r.at == len(r.records) {
 		return piece, false, r.fail
 	}
