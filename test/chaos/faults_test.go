@@ -300,26 +300,28 @@ func (f *fault) clockJump() {
 }
 
 func (f *fault) storeErrors() {
-	f.storeFault(pick(f.dice, []string{"", "PutObject", "GetObject", "ListObjectsV2", "DeleteObject"}), "fail", servers.Unavailable())
+	f.storeFault(pick(f.dice, []string{"", "PutObject", "GetObject", "ListObjectsV2", "DeleteObject"}), "fail", servers.Unavailable(), 0)
 }
 
 func (f *fault) lostStoreReplies() {
 	op := pick(f.dice, []string{"", "PutObject", "PutObject"})
 	if f.dice.IntN(4) == 0 {
-		f.storeFault(op, "are answered after 20s", servers.DelayAnswer(20*time.Second))
+		const delay = 20 * time.Second
+		f.storeFault(op, "are answered after "+delay.String(), servers.DelayAnswer(delay), delay)
 	} else {
-		f.storeFault(op, "are not answered", servers.DropAnswer())
+		f.storeFault(op, "are not answered", servers.DropAnswer(), 0)
 	}
 }
 
-func (f *fault) storeFault(op, what string, action servers.S3Action) {
+// storeFault applies an action to requests. The action holds each reply for delay, which may be after the fault has ended.
+func (f *fault) storeFault(op, what string, action servers.S3Action, delay time.Duration) {
 	if !f.take(store) {
 		return
 	}
 	times := pick(f.dice, []int{-1, 5, 20})
 	f.begin("%d requests %q %s", times, op, what)
 	if op != "DeleteObject" {
-		defer f.hidden.begin(store)()
+		defer time.AfterFunc(delay, f.hidden.begin(store))
 	}
 	f.bed.store.Add(servers.S3Fault{S3Match: servers.S3Match{Op: op}, Times: times, Do: action})
 	f.last()
