@@ -15,6 +15,7 @@ import (
 // ShareCommits implements ability.CommitSharer.
 func (f *Front) ShareCommits(ctx context.Context, o committer.Options) *committer.Group {
 	s := f.shared
+	s.Upkeep.Inherit(ctx) // the upkeep that another node asks for may make the sink's first request
 	s.Commits = committer.New(ctx, o, committedTables{s}, f.KeepsLatest())
 	return s.Commits
 }

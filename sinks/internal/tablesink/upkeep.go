@@ -56,6 +56,13 @@ func NewUpkeep(deps *sinks.Deps, format string) *Upkeep {
 	return u
 }
 
+// Inherit gives the background work the values of ctx, such as its network, but not its deadline. It must be called
+// before the other methods.
+func (u *Upkeep) Inherit(ctx context.Context) {
+	u.cancel()
+	u.ctx, u.cancel = context.WithCancel(context.WithoutCancel(ctx))
+}
+
 // Start runs work in the background and returns true, unless earlier work on the table is unfinished or has just failed.
 func (u *Upkeep) Start(t Table, work func(context.Context) error) bool {
 	u.mu.Lock()
