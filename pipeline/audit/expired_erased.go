@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
-	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/proof"
 )
@@ -69,28 +68,4 @@ func (a *auditor) explain(ctx context.Context, f *PartitionFacts, i int, all []s
 	}
 	attribute(all, append(exact, rough...), sink.Table != nil)
 	return nil
-}
-
-// attribute uses each removed row for at most one missing row in its range. It starts with the latest span, which the
-// fewest removals reach. derived means that an offset may have several rows.
-func attribute(all []shortfall, removals []removal, derived bool) {
-	reached := make([]record.SpanSet, len(all)) // a row that was restored may have been removed twice
-	for _, r := range removals {
-		for n, s := range slices.Backward(all) {
-			offsets := r.Offsets.Within(s.Span).Difference(record.NewSpanSet(s.Omitted...))
-			if offsets.Len() == 0 || r.Rows == 0 || r.omittedBy(s.Count) {
-				continue
-			}
-			rows := min(r.Rows, s.missing-s.erased)
-			if derived && r.exact && offsets.Difference(reached[n]).Len() == 0 {
-				continue
-			}
-			reached[n].Union(offsets)
-			if !derived {
-				rows = min(rows, offsets.Len(), reached[n].Len()-s.erased)
-			}
-			all[n].erased += rows
-			r.Rows -= rows
-		}
-	}
 }

@@ -56,9 +56,9 @@ var plantedBugs = []struct {
 	},
 	{
 		name: "a row that was erased twice excuses another",
-		edits: planted.Edits{"pipeline/audit/expired_erased.go": {
+		edits: planted.Edits{"pipeline/audit/expired_attribute.go": {
 			{"if derived && r.exact && offsets.Difference(reached[n]).Len() == 0 {", "if false {"},
-			{"rows = min(rows, offsets.Len(), reached[n].Len()-s.erased)", "rows = min(rows, offsets.Len())"},
+			{"limit := min(offsets.Len(), reached[n].Len()-s.erased)", "limit := offsets.Len()"},
 		}},
 		kinds: []kind{falseSuccess},
 	},
