@@ -175,9 +175,19 @@ type Staged interface {
 	Coverage(context.Context, sinks.Partition) (sinks.SpanSet, error)
 
 	// Swap gives each table the staged rows and coverage in one commit. It fails if that would now lose rows,
-	// unless the goal allows it.
+	// unless the goal allows it. If it returns a *BehindError, the caller should load the missing offsets, and must
+	// call Swap again, which continues with that table.
 	Swap(context.Context) error
 }
+
+// BehindError means that nodes have added rows to a table, which its replacement lacks. Swap returns it only a few
+// times for each table, and then leaves it to the nodes to write those rows again.
+type BehindError struct {
+	// Covered has the table's coverage of the partitions that are concerned.
+	Covered map[record.Partition]record.SpanSet
+}
+
+func (*BehindError) Error() string { return "the replacement lacks the table's newest rows" }
 
 // Converter is implemented by a Repairer whose Mend, after Condition.Changes, closes the destination to other
 // processes while it has rows of two forms.

@@ -5,6 +5,8 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/process/guard"
@@ -127,7 +129,7 @@ func (r *run) publish(ctx context.Context, err error) error {
 	case err != nil:
 		return err
 	case r.staged != nil:
-		return r.lease.During(ctx, r.staged.Swap)
+		return r.swap(ctx)
 	case converter == nil || len(r.found.Changes) == 0:
 		return nil
 	case len(r.result.Problems) > 0:
@@ -135,6 +137,42 @@ func (r *run) publish(ctx context.Context, err error) error {
 		return errUnpublished
 	}
 	return converter.EndConversion(ctx)
+}
+
+// swap replaces the tables. It first adds the rows that nodes have committed since a table's replacement was loaded.
+func (r *run) swap(ctx context.Context) error {
+	for {
+		err := r.lease.During(ctx, r.staged.Swap)
+		behind, isBehind := errors.AsType[*ability.BehindError](err)
+		if !isBehind {
+			return err
+		}
+		err = r.catchUp(ctx, behind.Covered)
+		// Other tables may have been replaced already, so a record that is now rejected is left to the nodes.
+		if _, rejected := errors.AsType[kept](err); err != nil && !rejected {
+			return err
+		}
+		if err := r.lease.Renew(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// catchUp loads the replacement of one table up to the end of the table's coverage.
+func (r *run) catchUp(ctx context.Context, covered map[record.Partition]record.SpanSet) error {
+	live := func(_ context.Context, p record.Partition) (record.SpanSet, error) { return covered[p], nil }
+	var plans []plan
+	for _, p := range slices.SortedFunc(maps.Keys(covered), record.Partition.Compare) {
+		lacking, err := r.planStage(ctx, live, r.staged.Coverage, p)
+		if err != nil {
+			return err
+		}
+		plans = append(plans, lacking)
+	}
+	if err := r.begin(ctx, plans); err != nil {
+		return err
+	}
+	return r.fill(ctx, &transactions{run: r, begin: r.staged.Begin, appends: true}, plans)
 }
 
 // errUnpublished means that the problems in the result leave a rebuild unfinished.

@@ -1,20 +1,17 @@
 package lakehouse
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"maps"
-	"reflect"
 	"slices"
 	"strings"
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
 // Place is where the replacement of a table is staged. Its metadata is below Dir in Bucket, out of the sight of readers.
@@ -43,7 +40,8 @@ var ErrStale = errors.New("it was altered or replaced during the rebuild; run th
 // staged implements ability.Staged.
 type staged struct {
 	sinks.Sink
-	tables []*replacement
+	tables   []*replacement // those that are not swapped yet
+	prepared bool
 }
 
 // replacement is the staged version of one table.
@@ -55,6 +53,8 @@ type replacement struct {
 
 	checksum uint64 // of the carried rows, as the table had them
 	fileSums map[fileVersion]uint64
+
+	catchUps int // how often its swap has stopped with an ability.BehindError
 }
 
 // Stage implements ability.Replacer. A table that does not exist is created first.
@@ -197,106 +197,4 @@ func (r *repair) discard(ctx context.Context, p Place) error {
 		err = p.Bucket.Delete(ctx, stored[i].Key)
 	}
 	return err
-}
-
-// Swap implements ability.Staged.
-func (s *staged) Swap(ctx context.Context) error {
-	for _, step := range []func(*replacement, context.Context) error{(*replacement).prepare, (*replacement).swap} {
-		for _, r := range s.tables {
-			err := step(r, ctx)
-			if errors.Is(err, ErrStale) {
-				err = errors.Join(err, r.discard(ctx, r.place))
-			}
-			if err != nil {
-				return r.table.Failure("replace", err)
-			}
-		}
-	}
-	return nil
-}
-
-// prepare makes the checks that would take too long between reading a version and committing the next one.
-func (r *replacement) prepare(ctx context.Context) error {
-	if intact, err := r.intact(ctx); err != nil {
-		return err
-	} else if !intact {
-		return fmt.Errorf("staged files were deleted, or %w", ErrStale)
-	}
-	identity := r.survey.Identity
-	if err := r.read(ctx); err != nil {
-		return err
-	} else if r.survey == nil || r.survey.Identity != identity {
-		return ErrStale
-	}
-	if err := r.checkLosses(ctx, true); err != nil {
-		return err
-	}
-	if err := r.confirmCarried(ctx); err != nil {
-		return err
-	}
-	if err := r.removeReplaced(ctx); err != nil {
-		return err
-	}
-	return r.coverExpired(ctx)
-}
-
-// coverExpired gives the replacement the table's coverage of the offsets before raw, which nothing can write again.
-func (r *replacement) coverExpired(ctx context.Context) error {
-	w, err := r.twin.Begin()
-	if err != nil {
-		return err
-	}
-	defer w.Discard()
-	for _, p := range r.partitions {
-		before, err := r.coveredBeforeRaw(ctx, p)
-		if err != nil {
-			return err
-		}
-		for _, span := range before.Spans() {
-			if err := w.Add(&sinks.Batch{Partition: p, Span: span}); err != nil {
-				return err
-			}
-		}
-	}
-	_, err = w.Commit(ctx, nil)
-	return err
-}
-
-func (r *replacement) swap(ctx context.Context) error {
-	if r.shared.Keeper != nil { // its deleted keys are replaced first, which a refusal would not undo
-		now, err := r.table.Survey(ctx)
-		if err != nil || now == nil {
-			return cmp.Or(err, ErrStale)
-		}
-		if err := r.admit(ctx, now); err != nil {
-			return err
-		}
-	}
-	if err := r.place.Bucket.Replace(ctx, r.place.Dir+swappingKey, nil); err != nil {
-		return err
-	}
-	if err := r.table.Swap(ctx, r.stage, r.maskID(), func(now *Survey) error { return r.admit(ctx, now) }); err != nil {
-		return err
-	}
-	return r.discard(ctx, r.place)
-}
-
-// admit returns an error unless a version may be replaced. The sink's own commits since the last check only have
-// rows from raw.
-func (r *replacement) admit(ctx context.Context, now *Survey) error {
-	if now.Identity != r.survey.Identity {
-		return ErrStale
-	}
-	if err := r.confirmChecksum(ctx, now); err != nil {
-		return err
-	}
-	checked := map[string]bool{}
-	for _, f := range r.survey.Rows.Files {
-		checked[f.Location] = true
-	}
-	if reflect.DeepEqual(now.Others, r.survey.Others) && !slices.ContainsFunc(now.Rows.Files, func(f tablesink.File) bool { return f.Foreign && !checked[f.Location] }) {
-		return nil
-	}
-	r.survey = now
-	return r.checkLosses(ctx, true)
 }

@@ -2,6 +2,7 @@ package repairtest
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"slices"
 	"strings"
@@ -16,7 +17,7 @@ import (
 // Run runs the scenarios that do not depend on the table format.
 func Run(t *testing.T, start func(*testing.T) Fixture) {
 	both := map[string]func(*Table){"Edits": edits, "LostFiles": lostFiles, "RowsOlderThanRaw": rowsOlderThanRaw, "Interrupted": interrupted,
-		"RunningNode": runningNode, "Erasure": erasure}
+		"RunningNode": runningNode, "LateRows": lateRows, "Erasure": erasure}
 	for name, scenario := range both {
 		t.Run(name, func(t *testing.T) { scenario(New(t, start(t))) })
 		t.Run(name+"Latest", func(t *testing.T) {
@@ -188,6 +189,43 @@ func interrupted(x *Table) {
 	x.Rebuild(0, "long to string")
 }
 
+// swapRegardless swaps a replacement that is behind its table, without loading what it lacks.
+func (x *Table) swapRegardless(s ability.Staged) {
+	x.t.Helper()
+	const mostCalls = 10
+	for calls := range mostCalls {
+		err := s.Swap(x.t.Context())
+		if _, behind := errors.AsType[*ability.BehindError](err); behind {
+			continue
+		}
+		x.must(err)
+		if calls == 0 {
+			x.t.Fatal("the swap has not waited for the table's newest rows")
+		}
+		return
+	}
+	x.t.Fatalf("the swap still waits after %d calls", mostCalls)
+}
+
+// lateRows commits to a table after its replacement was loaded. Those rows must survive the swap.
+func lateRows(x *Table) {
+	x.Load(6)
+	x.Retype(column.Float64)
+	s := x.stage("a", 6)
+	x.Retype(column.Int64)
+	x.Load(8)
+	x.Retype(column.Float64)
+	err := s.Swap(x.t.Context())
+	behind, ok := errors.AsType[*ability.BehindError](err)
+	if !ok || !behind.Covered[orders].Covers(record.Span{From: 6, To: 8}) {
+		x.t.Fatalf("the swap returned %#v", err)
+	}
+	x.fill(s.Begin, s.Coverage, 8)
+	x.must(s.Swap(x.t.Context()))
+	x.Inspect()
+	x.Has(0)
+}
+
 // runningNode adds a column and commits during a replacement, and has a load waiting at the swap.
 func runningNode(x *Table) {
 	x.Load(6)
@@ -200,7 +238,7 @@ func runningNode(x *Table) {
 	x.must(err)
 	defer waiting.Discard()
 	x.must(waiting.Add(x.batch(orders, record.Span{From: 8, To: 9})))
-	x.must(s.Swap(x.t.Context()))
+	x.swapRegardless(s)
 	if _, err := waiting.Commit(x.t.Context(), nil); sinks.KindOf(err) != sinks.Fenced {
 		x.t.Fatalf("the commit of rows for the old columns returned %v", err)
 	}
