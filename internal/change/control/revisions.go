@@ -50,7 +50,9 @@ func (r Revisions) Recognizes(revisions []string) int {
 
 // Apply returns the result of applying a revision, which some nodes have, to rows with the written ones.
 func (r Revisions) Apply(revision string, written, nodes []string) Revisions {
-	if r.Applied == revision {
+	// If rows have another revision, the nodes of earlier applies may have loaded it since, so they no longer count.
+	undoes := slices.ContainsFunc(written, func(old string) bool { return old != "" && old != revision })
+	if r.Applied == revision && !undoes {
 		nodes = slices.Concat(nodes, r.Nodes)
 	}
 	out := Revisions{Applied: revision, Nodes: slices.Compact(slices.Sorted(slices.Values(nodes)))}
