@@ -98,12 +98,21 @@ func Take(ctx context.Context, store control.Store, what string, vacant control.
 	h.beaten.Store(&began)
 	h.known.Store(&h.State)
 	ctx, h.cancel = context.WithCancelCause(context.WithValue(ctx, holdKey{store.Stream}, h))
-	guard.Go(ctx, &h.beating, func() {
-		for retry.Sleep(ctx, beatEvery) == nil {
+	guard.Go(ctx, &h.beating, func() { h.keepBeating(ctx) })
+	return ctx, h, nil
+}
+
+// keepBeating sends heartbeats until ctx ends. One that has stalled is followed by the next at once, so that a process
+// which was suspended or cut off learns of a takeover before it can finish a commit of several requests.
+func (h *Hold) keepBeating(ctx context.Context) {
+	for tick := time.Tick(beatEvery); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick:
 			_ = h.beat(ctx) // Confirm reports a failure that lasts
 		}
-	})
-	return ctx, h, nil
+	}
 }
 
 // check returns ErrHoldLost unless a state names this hold.
