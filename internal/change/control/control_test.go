@@ -91,7 +91,8 @@ func TestOnlyAReplacedRevisionIsHeldAgainstANode(t *testing.T) {
 		"a standalone node":            {masked.StandingOf("clear", "b", false), RolledBack},
 		"an applied revert":            {reverted.StandingOf("clear", "a", true), Current},
 		"a member that missed that":    {reverted.StandingOf("masked", "a", true), Missed},
-		"a repair without that member": {masked.Apply("masked", []string{"masked"}, nil).StandingOf("clear", "a", true), RolledBack},
+		"a repair without that member": {masked.Apply("masked", nil, nil).StandingOf("clear", "a", true), RolledBack},
+		"a repair of applied rows":     {masked.Apply("masked", []string{"masked"}, nil).StandingOf("clear", "a", true), RolledBack},
 		"an undo without that member":  {masked.Apply("masked", []string{"masked", "hashed"}, nil).StandingOf("hashed", "a", true), Missed},
 	} {
 		if c[0] != c[1] {

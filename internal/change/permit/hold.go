@@ -103,7 +103,7 @@ func Take(ctx context.Context, store control.Store, what string, vacant control.
 }
 
 // keepBeating sends heartbeats until ctx ends. One that has stalled is followed by the next at once, so that a process
-// which was suspended or cut off learns of a takeover before it can finish a commit of several requests.
+// which was suspended or cut off soon learns of a takeover. A commit that is under way may still finish first.
 func (h *Hold) keepBeating(ctx context.Context) {
 	for tick := time.Tick(beatEvery); ; {
 		select {
