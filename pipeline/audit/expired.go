@@ -28,6 +28,7 @@ type expiredFacts struct {
 	returned  []int64 // erased offsets that have rows again
 	left      leftRow // zero if there is none
 	unlocated bool    // the offsets of some erased rows are unknown
+	partial   bool    // some offsets older than raw have no applicable count
 }
 
 func (a *auditor) countExpired(ctx context.Context) {
@@ -45,7 +46,9 @@ func (a *auditor) countExpired(ctx context.Context) {
 				written := h.Coverage.Clone()
 				written.Union(h.Noted)
 				h.expired = expiredFacts{offsets: written.Within(record.Span{From: h.Deleted.To, To: f.Chain.Genesis}).Len(), err: got.err}
-				a.compareCounts(ctx, &f, i, a.applicable(&f, i, got.counts))
+				counts := a.applicable(&f, i, got.counts)
+				h.expired.partial = len(counts) < len(got.counts) || offsetsIn(counts) < h.expired.offsets
+				a.compareCounts(ctx, &f, i, counts)
 			}
 		}
 		return nil
@@ -63,6 +66,14 @@ func (a *auditor) applicable(f *PartitionFacts, i int, counts []proof.Count) []p
 		return !has || sinks.KeepsLatest(s.Sink) || c.From < f.Sinks[i].Deleted.To || c.To > f.Chain.Genesis ||
 			c.Counted.Before(a.checkpoints[i].LossAccepted) || s.ExpectRowsFor > 0 && a.facts.At.Sub(c.Stored) > s.ExpectRowsFor
 	})
+}
+
+// offsetsIn returns the number of offsets in the spans of counts.
+func offsetsIn(counts []proof.Count) (total int64) {
+	for _, c := range counts {
+		total += c.Len()
+	}
+	return total
 }
 
 // compareCounts counts the rows of some spans. For the others, the coverage limits how many rows there can be.
@@ -178,6 +189,7 @@ func (j *judge) expiredRows() {
 		if erased > 0 {
 			j.note("sink %s lacks %s older than raw, and `twgd forget` has erased up to %d of them", s.Name, plural.Count(missing+erased, "row"), erased)
 		}
+		j.inexactErasures(i)
 		for _, f := range j.facts.Partitions {
 			e := f.Sinks[i].expired
 			if e.err != nil {
@@ -190,5 +202,15 @@ func (j *judge) expiredRows() {
 					"or %s if old rows are deleted on purpose", s.Name, plural.Count(e.missing, "row"), e.span, f.Partition, s.adviceOnOldRows())
 			}
 		}
+	}
+}
+
+// inexactErasures reports that the counts of sink i may pass although rows are lost. An offset of a derived table can have
+// any number of rows, so the rows that a request has erased outside the counted spans can excuse others inside them.
+func (j *judge) inexactErasures(i int) {
+	inexact := func(f PartitionFacts) bool { return f.Sinks[i].expired.partial && f.Sinks[i].expired.erased > 0 }
+	if s := j.facts.Sinks[i]; s.Derived && slices.ContainsFunc(j.facts.Partitions, inexact) {
+		j.note("the audit does not count all rows older than raw in sink %s, for example because some have expired; "+
+			"each row that `twgd forget` has erased among those can hide the loss of one other row older than raw", s.Name)
 	}
 }
