@@ -3,6 +3,7 @@ package audit
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/ability"
@@ -14,6 +15,8 @@ import (
 )
 
 const oldRowsMissing = "old_rows_missing"
+
+var errCountGrew = errors.New("an earlier audit has missed some of them, and retention has changed their count during this audit; run the audit again")
 
 // expiredFacts compares a sink with the row counts that retention has stored for a partition.
 type expiredFacts struct {
@@ -46,9 +49,7 @@ func (a *auditor) countExpired(ctx context.Context) {
 				written := h.Coverage.Clone()
 				written.Union(h.Noted)
 				h.expired = expiredFacts{offsets: written.Within(record.Span{From: h.Deleted.To, To: f.Chain.Genesis}).Len(), err: got.err}
-				counts := a.applicable(&f, i, got.counts)
-				h.expired.partial = len(counts) < len(got.counts) || offsetsIn(counts) < h.expired.offsets
-				a.compareCounts(ctx, &f, i, counts)
+				a.checkCounts(ctx, &f, i, got.counts)
 			}
 		}
 		return nil
@@ -58,12 +59,30 @@ func (a *auditor) countExpired(ctx context.Context) {
 	}
 }
 
+// checkCounts compares sink i with those of the stored counts that apply to it. It leaves out those that retention has added
+// or extended during the audit, because the audit's other facts are from before that.
+func (a *auditor) checkCounts(ctx context.Context, f *PartitionFacts, i int, stored []proof.Count) {
+	h := &f.Sinks[i]
+	counts := a.applicable(f, i, stored)
+	h.expired.partial = len(counts) < len(stored)
+	if n := slices.IndexFunc(counts, func(c proof.Count) bool { return c.To > f.Chain.Genesis }); n >= 0 {
+		hasKnownLoss := counts[n].From < h.progress.Recount && h.progress.Recount <= f.Chain.Genesis
+		if hasKnownLoss {
+			h.expired.err = errCountGrew
+			return
+		}
+		counts = counts[:n]
+	}
+	h.expired.partial = h.expired.partial || offsetsIn(counts) < h.expired.offsets
+	a.compareCounts(ctx, f, i, counts)
+}
+
 // applicable returns the counts of the rows that sink i should still have.
 func (a *auditor) applicable(f *PartitionFacts, i int, counts []proof.Count) []proof.Count {
 	s := a.Sinks[i]
 	return slices.DeleteFunc(slices.Clone(counts), func(c proof.Count) bool {
 		_, has := c.Rows[s.Name]
-		return !has || sinks.KeepsLatest(s.Sink) || c.From < f.Sinks[i].Deleted.To || c.To > f.Chain.Genesis ||
+		return !has || sinks.KeepsLatest(s.Sink) || c.From < f.Sinks[i].Deleted.To ||
 			c.Counted.Before(a.checkpoints[i].LossAccepted) || s.ExpectRowsFor > 0 && a.facts.At.Sub(c.Stored) > s.ExpectRowsFor
 	})
 }
@@ -148,7 +167,8 @@ func (a *auditor) recount(ctx context.Context, f *PartitionFacts, i int, counts 
 	}
 	var spans []record.Span
 	for _, c := range slices.Backward(counts) {
-		if c.To <= *below && (a.readsAll() || len(spans) == 0 || spans[0].To-c.From <= proof.SmallCount) {
+		// The last count may have grown since an audit has set below to its end.
+		if c.From < *below && (a.readsAll() || len(spans) == 0 || spans[0].To-c.From <= proof.SmallCount) {
 			spans, *below = append(spans, c.Span), c.From
 		}
 	}
@@ -210,7 +230,7 @@ func (j *judge) expiredRows() {
 func (j *judge) inexactErasures(i int) {
 	inexact := func(f PartitionFacts) bool { return f.Sinks[i].expired.partial && f.Sinks[i].expired.erased > 0 }
 	if s := j.facts.Sinks[i]; s.Derived && slices.ContainsFunc(j.facts.Partitions, inexact) {
-		j.note("the audit does not count all rows older than raw in sink %s, for example because some have expired; "+
-			"each row that `twgd forget` has erased among those can hide the loss of one other row older than raw", s.Name)
+		j.note("`twgd forget` may have erased rows of sink %s in ranges that the audit does not count, such as those that have expired since; "+
+			"each such row can hide the loss of one other row older than raw", s.Name)
 	}
 }

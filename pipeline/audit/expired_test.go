@@ -3,6 +3,7 @@ package audit
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"testing"
 	"time"
 
@@ -86,5 +87,62 @@ func TestCountFromBeforeAQueryExpectsNoRowOfARejectedRecord(t *testing.T) {
 		if e := f.Sinks[0].expired; e.missing != c.missing || e.counted != records || e.err != nil {
 			t.Errorf("%s: %+v, want %d missing", c.name, e, c.missing)
 		}
+	}
+}
+
+// growingCount is a stream whose sink db lacks a row in the last of its counts, which retention still extends.
+type growingCount struct {
+	*auditor
+	w      *world
+	counts []proof.Count
+}
+
+// newGrowingCount returns a stream whose first audit has found the loss.
+func newGrowingCount(t *testing.T) *growingCount {
+	const size, lost = proof.SmallCount, proof.SmallCount + 1
+	w := newWorld(t, "file://"+t.TempDir())
+	w.opt.Incremental = true
+	w.opt.Sinks = []Sink{{Name: "db", Sink: &scripted{rows: func(s record.Span) int64 { return s.Len() - set(lost, lost+1).Within(s).Len() }}}}
+	g := &growingCount{auditor: &auditor{Options: w.opt, checkpoints: make([]proof.Checkpoint, 1)}, w: w}
+	g.facts.Sinks = []SinkFacts{{Name: "db"}}
+	g.facts.Partitions = []PartitionFacts{{Partition: part, Chain: new(Chain), Sinks: []Holding{{Coverage: set(0, 2*size)}}}}
+	g.readForgotten(t.Context())
+	g.counts = []proof.Count{{Span: record.Span{To: size}, Counted: w.wrote, Rows: map[string]int64{"db": size}}}
+	if e := g.audit(t, size+10, size+10); e.missing != 1 {
+		t.Fatalf("the first audit: %+v, want 1 missing row", e)
+	}
+	return g
+}
+
+// audit counts the old rows after retention has counted them up to counted. Raw began at genesis when the audit started.
+func (g *growingCount) audit(t *testing.T, genesis, counted int64) expiredFacts {
+	last := proof.Count{Span: record.Span{From: proof.SmallCount, To: counted}, Counted: g.w.wrote}
+	last.Rows = map[string]int64{"db": last.Len()}
+	g.w.check(g.proofs().AddCount(t.Context(), part, g.counts, last))
+	f := &g.facts.Partitions[0]
+	f.Chain.Genesis = genesis
+	g.countExpired(t.Context())
+	return f.Sinks[0].expired
+}
+
+func TestALossIsFoundAgainAfterItsCountHasGrown(t *testing.T) {
+	const end = proof.SmallCount + 20
+	if e := newGrowingCount(t).audit(t, end, end); e.missing != 1 {
+		t.Errorf("%+v, want 1 missing row", e)
+	}
+}
+
+func TestAnAuditIsIncompleteIfItCannotRecountAKnownLoss(t *testing.T) {
+	const end = proof.SmallCount + 20
+	g := newGrowingCount(t)
+	if e := g.audit(t, end-10, end); !errors.Is(e.err, errCountGrew) {
+		t.Errorf("during retention: %+v, want %v", e, errCountGrew)
+	}
+	if e := g.audit(t, end, end); e.missing != 1 || e.err != nil {
+		t.Errorf("after retention: %+v, want 1 missing row", e)
+	}
+	g.checkpoints[0].LossAccepted = g.w.wrote.Add(time.Hour)
+	if e := g.audit(t, end, end+10); e.missing != 0 || e.err != nil {
+		t.Errorf("after the loss was accepted: %+v, want no finding", e)
 	}
 }
