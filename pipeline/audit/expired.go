@@ -16,7 +16,7 @@ import (
 
 const oldRowsMissing = "old_rows_missing"
 
-var errCountGrew = errors.New("an earlier audit has missed some of them, and retention has changed their count during this audit; run the audit again")
+var errCountGrew = errors.New("an earlier audit found some of them missing, and retention has changed their count during this audit; run the audit again")
 
 // expiredFacts compares a sink with the row counts that retention has stored for a partition.
 type expiredFacts struct {
