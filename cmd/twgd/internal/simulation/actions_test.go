@@ -61,6 +61,7 @@ var actions = []action{
 	{name: "apply from a laptop", weight: 1, run: applyFromLaptop, alone: true},
 	{name: "apply without waiting", weight: 1, run: applyWithoutWaiting, alone: true},
 	{name: "apply beside a suspension", weight: 1, run: applyBesideSuspension, alone: true, clustered: true},
+	{name: "read after a late rewrite", weight: 1, run: readAfterLateRewrite, alone: true, clustered: true},
 	{name: "forget behind a rebuild", weight: 1, run: forgetBehindRebuild, alone: true},
 	{name: "apply twice at once", weight: 1, run: applyTwice, alone: true},
 	{name: "post during an apply", weight: 1, run: postDuringApply, alone: true},
@@ -71,6 +72,7 @@ var actions = []action{
 
 	// These have their own tests and are never drawn, because what other actions leave behind may break their time limits.
 	{name: "forget without a node", run: forgetWithoutNode, alone: true, clustered: true},
+	{name: "await the repair of a late rewrite", run: awaitRepairOfLateRewrite, alone: true, clustered: true},
 	{name: "commit before a swap", run: commitBeforeSwap, alone: true},
 	{name: "fail every way", run: failEveryWay, alone: true, clustered: true},
 }

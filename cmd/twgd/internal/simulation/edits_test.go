@@ -147,7 +147,9 @@ func (o *operator) awaitStoredApply() {
 }
 
 // applyBesideSuspension applies an edit while a node is about to publish a file, and does not answer.
+// It lets the nodes finish their own rewrites first, because suspending one of those provokes a known fault.
 func applyBesideSuspension(o *operator) {
+	o.within(5*time.Minute, func() bool { return !o.store.hasStoredApply() })
 	absent := o.machines[1+o.IntN(o.Nodes-1)]
 	o.within(time.Minute, absent.node.holdRequests(request.publishesRows).caught.Load)
 	o.suspend(absent, func() {

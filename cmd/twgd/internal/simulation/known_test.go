@@ -15,7 +15,9 @@ type knownFault struct {
 	quick  bool     // it is also searched for with -short
 }
 
-var knownFaults []knownFault
+var knownFaults = []knownFault{
+	{name: "a suspended node replaces a file late", action: "read after a late rewrite", kinds: []kind{wrongRow}},
+}
 
 func TestKnownFaultsAreStillFound(t *testing.T) {
 	t.Parallel()
