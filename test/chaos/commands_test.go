@@ -151,7 +151,7 @@ func (f *fault) apply() {
 		n.WriteConfig()
 	}
 	args := []string{"apply", "--yes", "--stream", st.Name}
-	for limit := between(f.dice, 2*time.Second, 20*time.Second); sleep(f.ctx, 3*time.Second); limit = min(4*limit, patience) {
+	for limit := between(f.dice, 2*time.Second, 20*time.Second); sleep(f.ctx, 3*time.Second); limit = min(4*limit, max(patience, *healFlag)) {
 		if nodes := f.responsiveNodes(); len(nodes) > 0 {
 			n := pick(f.dice, nodes)
 			code, printed := n.AskAndInterrupt(limit, patience, args...)
