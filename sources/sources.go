@@ -145,7 +145,8 @@ func Cause(reason string) string {
 }
 
 // Ends reports the end offset of each log, from which the lag is computed. For Kafka, that is the last
-// stable offset under read_committed, and the high watermark otherwise.
+// stable offset under read_committed, and the high watermark otherwise. A negative offset means that the
+// end is no longer known.
 type Ends struct {
 	Ends map[Partition]int64
 	// Topics has the number of partitions of each topic, including those assigned to other nodes. It is nil if

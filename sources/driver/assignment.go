@@ -156,6 +156,8 @@ func (a *assignment) deliver(ctx context.Context, piece Piece) error {
 	end := a.next
 	if !piece.End {
 		end += max(piece.Pending, 1)
+	} else if piece.Pending < 0 {
+		end = -1
 	}
 	a.source.queue.add(a.partition, batches, end)
 	return nil

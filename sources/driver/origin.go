@@ -72,7 +72,9 @@ type Piece struct {
 	Gap string
 
 	// End reports that the origin has nothing more at the moment. Otherwise Pending estimates the
-	// remaining records for the lag; 0 means unknown.
+	// remaining records for the lag; 0 means unknown. With End, a negative Pending says that the Reader
+	// has not looked for too long, so the status shows the lag as unknown. Read may return End again to
+	// change that.
 	End     bool
 	Pending int64
 

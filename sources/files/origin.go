@@ -51,7 +51,10 @@ type origin struct {
 	stop    context.CancelFunc
 	running sync.WaitGroup
 	rescan  chan struct{}
-	marked  map[int]uint64 // owned by the scanning goroutine
+
+	// The scanning goroutine owns these.
+	marked          map[int]uint64
+	warnedOfListing bool
 
 	mu       sync.Mutex
 	status   scanStatus
@@ -63,6 +66,7 @@ type origin struct {
 type scanStatus struct {
 	loaded     bool      // the catalog has been read, and the folder listed
 	completed  time.Time // start of the last complete scan
+	covered    time.Time // the catalog has all files that were finished by then
 	err        error     // of the last scan
 	unreadable map[string]error
 	census     discover.Census
@@ -157,7 +161,9 @@ func (o *origin) scanLoop(ctx context.Context) {
 			case <-ctx.Done():
 			}
 		}
-		o.awaitTurn(ctx, max(pause, listingShare*result.Listing), result, err != nil)
+		pause = max(pause, listingShare*result.Listing)
+		o.warnOfSlowListing(pause)
+		o.awaitTurn(ctx, pause, result, err != nil)
 	}
 }
 
@@ -178,9 +184,13 @@ func (o *origin) scan(ctx context.Context, patient bool) (result discover.Result
 	}
 	o.update(func(s *scanStatus) {
 		if s.err = o.classify(err); complete {
+			s.covered = covered(s.completed, start, result)
 			s.completed, s.unreadable, s.census = start, result.Unreadable, result.Census
 		}
 	})
+	if complete && len(result.Unreadable) == 0 {
+		o.announceIfTimely(o.current().covered)
+	}
 	return result, complete, err
 }
 

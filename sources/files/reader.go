@@ -23,6 +23,8 @@ const (
 	gatherFor = 500 * time.Millisecond
 	// reportMissingAfter is how long a reader waits quietly to learn what became of a file.
 	reportMissingAfter = 30 * time.Second
+	// recheckStaleAfter is how often a reader whose lag is unknown looks for another node's announcement of a scan.
+	recheckStaleAfter = time.Second
 )
 
 // reader implements driver.Reader for one shard.
@@ -35,6 +37,7 @@ type reader struct {
 	ahead   readAhead
 	schemas filerows.Schemas
 	ended   bool      // the last piece had End
+	stale   bool      // it also said that the lag is unknown
 	tried   optionsID // for the cursors of the pieces
 	reparse *reparse  // precedes all other reading; usually nil
 
@@ -63,12 +66,17 @@ func (r *reader) Read(ctx context.Context) (driver.Piece, error) {
 		return r.readAgain(ctx)
 	}
 	for start := time.Now(); ; {
-		status, v := r.origin.current(), r.view()
+		status := r.origin.current()
+		fresh := time.Until(r.origin.freshUntil(status))
+		stale, v := fresh <= 0 && !r.origin.deps.Once, r.view()
 		switch {
 		case r.cursor.part < v.Floor:
 			r.closePart()
 			r.cursor = cursor{catalog: v.Catalog, part: v.Floor}
 			return r.piece(nil, "raw lacks records of files that were read earlier and are no longer tracked"), nil
+		case len(v.Parts) > 0 && r.ended: // the lag must show the parts while they are being fetched
+			r.ended = false
+			return driver.Piece{Pending: r.pending()}, nil
 		case len(v.Parts) > 0:
 			piece, err := r.gather(ctx, v)
 			if !errors.Is(err, folder.ErrChanged) {
@@ -82,17 +90,35 @@ func (r *reader) Read(ctx context.Context) (driver.Piece, error) {
 			}
 		case r.origin.problem(status, r.shard) != nil:
 			return driver.Piece{}, r.origin.problem(status, r.shard)
-		case !r.ended && !status.completed.IsZero():
-			r.ended = true
-			return driver.Piece{End: true}, nil
+		case (!r.ended || r.stale != stale) && !status.completed.IsZero():
+			return r.end(stale), nil
 		}
-		if err := status.wait(ctx); err != nil {
-			return driver.Piece{}, err
+		var recheck <-chan time.Time // only the end of the shard depends on the time
+		switch {
+		case r.ended && stale:
+			recheck = time.After(recheckStaleAfter)
+		case r.ended && fresh > 0:
+			recheck = time.After(fresh)
+		}
+		select {
+		case <-status.changed:
+		case <-recheck:
+		case <-ctx.Done():
+			return driver.Piece{}, ctx.Err()
 		}
 		if len(v.Parts) == 0 {
 			start = time.Now()
 		}
 	}
+}
+
+// end returns the piece that follows the last known part. stale means that no recent listing rules out further files.
+func (r *reader) end(stale bool) driver.Piece {
+	r.ended, r.stale = true, stale
+	if stale {
+		return driver.Piece{End: true, Pending: -1}
+	}
+	return driver.Piece{End: true}
 }
 
 // gather reads parts until the piece is full. If an error follows some progress, the progress is

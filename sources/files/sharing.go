@@ -33,6 +33,9 @@ func newSharing(c *Config, f folder.Folder, deps sources.Deps) sharing {
 	return s
 }
 
+// timelyTopic gets a notice after each scan that has left the catalog up to date.
+func (s sharing) timelyTopic() string { return s.topic + " timely " + s.view }
+
 // awaitTurn follows the catalog until this node has to scan again. last and failed describe its last scan.
 func (o *origin) awaitTurn(ctx context.Context, pause time.Duration, last discover.Result, failed bool) {
 	view := o.sharing.view

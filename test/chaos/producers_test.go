@@ -199,8 +199,9 @@ func (s *soak) filesSource(folder string) source {
 			p.upload(folder)
 		}
 	}
+	// With this poll, the manual promises that a lag of zero is based on a listing of the last 9 seconds.
 	return source{send: send, notice: 10 * time.Second, server: store,
-		config: object{"files": object{"from": s.bed.location(folder), "key": "person", "shards": 3, "poll": "3s", "settle": "1s"}}}
+		config: object{"files": object{"from": s.bed.location(folder), "key": "person", "shards": 3, "poll": "2s", "settle": "1s"}}}
 }
 
 func (s *soak) httpSource(listen string) source {

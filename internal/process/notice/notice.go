@@ -128,6 +128,19 @@ func (b *Board) Since(topic string) time.Time {
 	return since
 }
 
+// Last returns when the last notice of a topic has arrived. It is zero if there was none recently.
+func (b *Board) Last(topic string) time.Time {
+	if b == nil {
+		return time.Time{}
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if e := b.topics[topic]; e != nil {
+		return e.at
+	}
+	return time.Time{}
+}
+
 // Quiet reports whether a reading of a topic that began at the given time counts as current.
 func (b *Board) Quiet(topic string, began time.Time) bool { return began.After(b.Since(topic)) }
 

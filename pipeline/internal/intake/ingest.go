@@ -237,6 +237,10 @@ func (c *ingest) handle(ev sources.Event, now time.Time) {
 			if c.parts[p] == nil {
 				continue
 			}
+			if end < 0 {
+				delete(c.ends, p)
+				continue
+			}
 			if was, known := c.ends[p]; known {
 				c.meter.Grown += end - was
 			}
