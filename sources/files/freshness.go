@@ -6,6 +6,9 @@ import (
 	"github.com/stream-arrow/twgd/sources/files/internal/discover"
 )
 
+// repeatListingWarning is the shortest time between two warnings about slow listings.
+const repeatListingWarning = time.Hour
+
 // freshFor is how long a timely scan lets the status say that nothing is left to read. It is also the longest time that
 // a timely scan may lag behind the folder, so such a status is never based on a listing older than twice this.
 func (o *origin) freshFor() time.Duration { return (o.poll + time.Second) * 3 / 2 }
@@ -38,12 +41,15 @@ func (o *origin) freshUntil(s scanStatus) time.Time {
 	return own
 }
 
-// warnOfSlowListing explains, once, why the lag is unknown between listings that are this far apart.
-func (o *origin) warnOfSlowListing(pause time.Duration) {
-	if o.warnedOfListing || o.deps.Once || pause <= 2*o.freshFor() {
+// warnOfSlowListing explains why the lag can be unknown if a listing takes this long. A scan that leaves files to settle
+// covers only the time before the previous scan, so it is timely only if two listings and the pause between them fit into freshFor.
+func (o *origin) warnOfSlowListing(listing time.Duration) {
+	twoScans := (listingShare + 2) * listing
+	if o.deps.Once || twoScans <= o.freshFor() || time.Since(o.warnedOfListing) < repeatListingWarning {
 		return
 	}
-	o.warnedOfListing = true
-	o.deps.Log.Warn("listing the files is too slow for poll, so new files are found later, and the lag is unknown between listings; "+
-		"raise poll to the interval, or move old files out of the folder", "poll", o.poll.String(), "interval", pause.Round(time.Second).String())
+	o.warnedOfListing = time.Now()
+	o.deps.Log.Warn("listing the files is slow, so new files are found late, and the lag can be unknown between listings; "+
+		"set poll to suggested_poll, or move old files out of the folder",
+		"listing", listing.Round(time.Millisecond).String(), "poll", o.poll.String(), "suggested_poll", twoScans.Round(time.Second).String())
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"strings"
+	"regexp"
 	"sync"
 	"testing"
 	"time"
@@ -40,10 +40,19 @@ func (f slowFolder) Open(ctx context.Context, name string, listed folder.Stat) (
 	return f.Folder.Open(ctx, name, listed)
 }
 
+// place says where the files of a trial are, and which node lists them.
+type place string
+
+const (
+	directory    place = "a directory"
+	ownBucket    place = "a bucket"
+	sharedBucket place = "a bucket that another node lists"
+)
+
 // lagTrial uploads a file every few seconds, and compares the lag that the source reports with the files that it has read.
 type lagTrial struct {
-	poll, listing, opening time.Duration
-	follower               bool // another node lists the bucket
+	poll, settle, listing, opening time.Duration
+	place                          place
 }
 
 const (
@@ -51,25 +60,37 @@ const (
 	sampleEvery = time.Second / 2
 )
 
+// emptyFolder returns the folder of the trial, and a function that adds a file to it.
+func (trial lagTrial) emptyFolder(f *fixture) (in folder.Folder, put func(name, content string)) {
+	if trial.place == directory {
+		dir, err := folder.Open(f.Context(), string(f.config.From), false)
+		f.must(err)
+		return dir, f.write
+	}
+	bucket := storetest.NewFaultBucket()
+	f.config.From = "mem://slow/in"
+	return folder.InBucket(bucket, "in"), func(name, content string) { bucket.Put("in/"+name, []byte(content)) }
+}
+
 // run fails if a lag of zero hides a file for longer than the manual allows. It returns how many samples had an unknown lag.
 func (trial lagTrial) run(f *fixture) (unknown int) {
-	bucket := storetest.NewFaultBucket()
-	slow := slowFolder{folder.InBucket(bucket, "in"), trial.listing, trial.opening}
-	f.config.From, f.config.Poll, f.config.Settle = "mem://slow/in", config.Duration(trial.poll), 0
+	in, put := trial.emptyFolder(f)
+	slow := slowFolder{in, trial.listing, trial.opening}
+	f.config.Poll, f.config.Settle = config.Duration(trial.poll), config.Duration(trial.settle)
 	deps := f.services.Deps()
 	deps.Log = slog.New(slog.NewTextHandler(&f.log, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	if trial.follower {
+	if trial.place == sharedBucket {
 		defer f.startLister(slow, &deps)()
 	}
 	f.reader = sourcetest.Read(f.T, driver.New(newOrigin(&f.config, slow, deps), driver.Options{Traits: traits, ID: originID, Leased: true}, deps), f.gate)
 	defer f.stop()
 	f.reader.Until("the first listing", func() bool { return len(f.reader.Ends) > 0 })
 
-	allowed := 3*(trial.poll+time.Second) + sampleEvery
+	allowed := 3*(trial.poll+time.Second) + trial.settle + sampleEvery
 	var uploads []time.Time
 	for i := range lagSamples {
 		if i%47 == 0 {
-			bucket.Put(fmt.Sprintf("in/%04d.ndjson", i), fmt.Appendf(nil, "{\"n\":%d}\n", i))
+			put(fmt.Sprintf("%04d.csv", i), fmt.Sprintf("id,n\n1,%d\n", i)) // a small CSV file waits for settle in a directory too
 			uploads = append(uploads, time.Now())
 		}
 		f.reader.For(sampleEvery)
@@ -90,9 +111,14 @@ func (trial lagTrial) run(f *fixture) (unknown int) {
 
 // startLister starts another node, which scans the folder and reads no shard. It connects deps to that node's notices.
 func (f *fixture) startLister(in folder.Folder, deps *sources.Deps) (stop func()) {
-	var lister, follower *notice.Board
-	lister = notice.NewBoard(func(topic string) { follower.Receive(notice.Delivery{Foreign: []string{topic}, Complete: true}) })
-	follower = notice.NewBoard(func(string) {}) // so the lister never yields its turn
+	follower := notice.NewBoard(func(string) {}) // so the lister never yields its turn
+	// A board orders notices and reads by their times. The delays differ so that, as with a real clock, a notice
+	// never arrives in the same nanosecond in which an unrelated read has begun.
+	var delay time.Duration
+	lister := notice.NewBoard(func(topic string) {
+		delay += time.Microsecond
+		time.AfterFunc(delay, func() { follower.Receive(notice.Delivery{Foreign: []string{topic}, Complete: true}) })
+	})
 	ctx, cancel := context.WithCancel(f.Context())
 	var delivering sync.WaitGroup
 	delivering.Go(func() {
@@ -113,30 +139,78 @@ func (f *fixture) startLister(in folder.Folder, deps *sources.Deps) (stop func()
 	}
 }
 
-func TestZeroLagRestsOnARecentListing(t *testing.T) {
-	for name, c := range map[string]struct {
-		lagTrial
-		known, warned bool
-	}{
-		"a quick listing":               {lagTrial{poll: 10 * time.Second, listing: time.Second}, true, false},
-		"a slow listing":                {lagTrial{poll: 10 * time.Second, listing: 40 * time.Second}, false, true},
-		"the poll that the log advises": {lagTrial{poll: 200 * time.Second, listing: 40 * time.Second}, true, false},
-	} {
-		for _, c.follower = range []bool{false, true} {
-			t.Run(fmt.Sprintf("%s, by another node: %v", name, c.follower), func(t *testing.T) {
-				inBubble(t, func(f *fixture) {
-					if unknown := c.run(f); (unknown == 0) != c.known {
-						f.Errorf("the lag was unknown in %d of %d samples", unknown, lagSamples)
-					}
-					if warned := strings.Contains(f.log.String(), "interval=3m20s"); warned != c.warned {
-						f.Errorf("the log has %q", f.log.String())
-					}
-				})
-			})
+var suggestedPoll = regexp.MustCompile(`suggested_poll=(\S+)`)
+
+// observe runs the trial. It returns how many samples had an unknown lag, and the poll that the log suggests, or zero.
+func (trial lagTrial) observe(t *testing.T) (unknown int, suggested time.Duration) {
+	inBubble(t, func(f *fixture) {
+		unknown = trial.run(f)
+		if match := suggestedPoll.FindStringSubmatch(f.log.String()); match != nil {
+			var err error
+			suggested, err = time.ParseDuration(match[1])
+			f.must(err)
+		}
+	})
+	return unknown, suggested
+}
+
+// forEachLagTrial runs a subtest for each place, with and without settling files.
+func forEachLagTrial(t *testing.T, trial lagTrial, test func(*testing.T, lagTrial)) {
+	for _, trial.settle = range []time.Duration{0, 5 * time.Second, 30 * time.Second} {
+		for _, trial.place = range []place{directory, ownBucket, sharedBucket} {
+			name := fmt.Sprintf("%s, listing %v, settle %v", trial.place, trial.listing, trial.settle)
+			t.Run(name, func(t *testing.T) { test(t, trial) })
 		}
 	}
 }
 
+func TestQuickListingsKeepTheLagKnown(t *testing.T) {
+	for _, listing := range []time.Duration{time.Second / 10, 2300 * time.Millisecond} {
+		forEachLagTrial(t, lagTrial{poll: 10 * time.Second, listing: listing}, func(t *testing.T, trial lagTrial) {
+			if unknown, suggested := trial.observe(t); unknown > 0 || suggested > 0 {
+				t.Errorf("the lag was unknown in %d of %d samples, and the log suggests a poll of %v", unknown, lagSamples, suggested)
+			}
+		})
+	}
+}
+
+func TestSlowListingsWarnOfAPollThatKeepsTheLagKnown(t *testing.T) {
+	for _, listing := range []time.Duration{2500 * time.Millisecond, 4 * time.Second, 15 * time.Second} {
+		forEachLagTrial(t, lagTrial{poll: 10 * time.Second, listing: listing}, func(t *testing.T, trial lagTrial) {
+			unknown, suggested := trial.observe(t)
+			if suggested == 0 {
+				t.Fatalf("the lag was unknown in %d of %d samples, but the log has no warning", unknown, lagSamples)
+			}
+			if unknown == 0 && listing > trial.poll {
+				t.Error("the lag was always known")
+			}
+			trial.poll, trial.listing = suggested, listing*5/4 // listings vary
+			tolerated := 0
+			if trial.place == sharedBucket {
+				tolerated = lagSamples / 100 // a node that is listing cannot fetch the files that the other has just announced
+			}
+			if unknown, again := trial.observe(t); unknown > tolerated || again > 0 {
+				t.Errorf("with a poll of %v, the lag was unknown in %d of %d samples, and the log suggests %v", suggested, unknown, lagSamples, again)
+			}
+		})
+	}
+}
+
+func TestWarningOfSlowListingsReturnsEachHour(t *testing.T) {
+	inBubble(t, func(f *fixture) {
+		deps := f.services.Deps()
+		deps.Log = slog.New(slog.NewTextHandler(&f.log, nil))
+		o := newOrigin(&f.config, slowFolder{Folder: folder.InBucket(storetest.NewFaultBucket(), "in"), listing: time.Minute}, deps)
+		_, err := o.Logs(f.Context())
+		f.must(err)
+		time.Sleep(150 * time.Minute)
+		f.must(o.Close())
+		if warnings := len(suggestedPoll.FindAllString(f.log.String(), -1)); warnings != 3 {
+			f.Errorf("%d warnings in two and a half hours; want 3", warnings)
+		}
+	})
+}
+
 func TestLagShowsAFileWhileItIsFetched(t *testing.T) {
-	inBubble(t, func(f *fixture) { lagTrial{poll: time.Second, opening: 10 * time.Second, follower: true}.run(f) })
+	inBubble(t, func(f *fixture) { lagTrial{poll: time.Second, opening: 10 * time.Second, place: sharedBucket}.run(f) })
 }

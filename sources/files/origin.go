@@ -54,7 +54,7 @@ type origin struct {
 
 	// The scanning goroutine owns these.
 	marked          map[int]uint64
-	warnedOfListing bool
+	warnedOfListing time.Time
 
 	mu       sync.Mutex
 	status   scanStatus
@@ -161,9 +161,8 @@ func (o *origin) scanLoop(ctx context.Context) {
 			case <-ctx.Done():
 			}
 		}
-		pause = max(pause, listingShare*result.Listing)
-		o.warnOfSlowListing(pause)
-		o.awaitTurn(ctx, pause, result, err != nil)
+		o.warnOfSlowListing(result.Listing)
+		o.awaitTurn(ctx, max(pause, listingShare*result.Listing), result, err != nil)
 	}
 }
 

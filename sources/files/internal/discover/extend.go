@@ -79,6 +79,7 @@ func (s *scan) extendText(f catalog.File, e folder.Entry, data folder.File) erro
 	file := s.content(&f, e, data)
 	smallCSV := f.End == 0 && file.Format == format.CSV && e.Size < format.SampleBytes // more rows show the layout better
 	if smallCSV && !s.opt.Once && waiting < s.opt.Settle {
+		s.settling = append(s.settling, e.Name)
 		return nil
 	}
 	boundary := format.Terminated
