@@ -186,13 +186,26 @@ func TestSlowListingsWarnOfAPollThatKeepsTheLagKnown(t *testing.T) {
 			}
 			trial.poll, trial.listing = suggested, listing*5/4 // listings vary
 			tolerated := 0
-			if trial.place == sharedBucket {
+			if trial.place == sharedBucket && trial.settle > 0 {
 				tolerated = lagSamples / 100 // a node that is listing cannot fetch the files that the other has just announced
 			}
 			if unknown, again := trial.observe(t); unknown > tolerated || again > 0 {
 				t.Errorf("with a poll of %v, the lag was unknown in %d of %d samples, and the log suggests %v", suggested, unknown, lagSamples, again)
 			}
 		})
+	}
+}
+
+func TestVerySlowListingsNeedALongPoll(t *testing.T) {
+	for _, where := range []place{directory, ownBucket, sharedBucket} {
+		trial := lagTrial{poll: 10 * time.Second, listing: 40 * time.Second, place: where}
+		if unknown, suggested := trial.observe(t); unknown == 0 || suggested != 280*time.Second {
+			t.Errorf("in %s, the lag was unknown in %d samples, and the log suggests %v; want some, and 4m40s", where, unknown, suggested)
+		}
+		trial.poll = 200 * time.Second
+		if unknown, suggested := trial.observe(t); unknown > 0 || suggested > 0 {
+			t.Errorf("in %s with a long poll, the lag was unknown in %d samples, and the log suggests %v", where, unknown, suggested)
+		}
 	}
 }
 
