@@ -22,7 +22,7 @@ func TestMain(m *testing.M) {
 // sample is a test file whose tests log their names, and misbehave if a file in the state directory says so.
 const sample = `package p
 
-import ("os"; "strconv"; "syscall"; "testing"; "time")
+import ("os"; "path/filepath"; "strconv"; "syscall"; "testing"; "time")
 
 func told(what string) bool { _, err := os.Stat("../state/" + what); return err == nil }
 
@@ -37,7 +37,7 @@ func step(t *testing.T, name string) {
 	if told("fail" + name) { t.Error("planted failure") }
 	if told("edit" + name) { os.WriteFile("../product.txt", []byte("edited"), 0o644) }
 	for told("interrupt" + name) {
-		if recorded, _ := os.ReadDir("../state/records"); len(recorded) == 5 { // a1, a2, a, first and b1
+		if recorded, _ := filepath.Glob("../state/records/passed-*"); len(recorded) == 5 { // a1, a2, a, first and b1
 			text, _ := os.ReadFile("../state/pid")
 			if pid, err := strconv.Atoi(string(text)); err == nil { syscall.Kill(pid, syscall.SIGINT) }
 		}
@@ -67,6 +67,7 @@ func newProject(t *testing.T) project {
 	p.write("go.mod", "module sample\n")
 	p.write(".gitignore", "state\n")
 	p.write("product.txt", "one")
+	p.write(inputsFile, "")
 	p.write("a/p_test.go", sampleOf("a"))
 	p.write("b/p_test.go", sampleOf("b"))
 	p.must(exec.Command("git", "init", p.dir).Run())
@@ -83,6 +84,23 @@ func (p project) must(err error) {
 func (p project) write(name, content string) {
 	path := filepath.Join(p.dir, name)
 	p.must(errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(content), 0o644)))
+}
+
+// commit commits all files, and returns the commit's short name.
+func (p project) commit() string {
+	p.Helper()
+	p.must(exec.Command("git", "-C", p.dir, "add", ".").Run())
+	p.must(exec.Command("git", "-C", p.dir, "-c", "user.name=test", "-c", "user.email=test@example.com", "-c", "commit.gpgsign=false", "commit", "-m", "all").Run())
+	name, err := exec.Command("git", "-C", p.dir, "rev-parse", "HEAD").Output()
+	p.must(err)
+	return string(name[:8])
+}
+
+func (p project) prints(out, want string) {
+	p.Helper()
+	if !strings.Contains(out, want) {
+		p.Errorf("the output lacks %q:\n%s", want, out)
+	}
 }
 
 // check runs the command with a fault. It expects the tests that ran, and a failure if and only if problem is given.
@@ -132,6 +150,37 @@ func TestChangedDocumentRepeatsOnlyThePackagesThatNameOne_Slow(t *testing.T) {
 	p.check("", "a1 a2 b1 b2", "")
 	p.write("README.md", "new")
 	p.check("", "b1 b2", "")
+	p.write("docs/examples/stream.yaml", "new")
+	p.check("", "b1 b2", "")
+}
+
+func TestDeclaredFolderRepeatsOnlyItsReadersAndImporters_Slow(t *testing.T) {
+	p := newProject(t)
+	p.write(inputsFile, "a: images\nlab: lab scripts\n")
+	p.write("lab/lab.go", "package lab\n")
+	p.write("b/lab_test.go", "package p\nimport _ \"sample/lab\"\n")
+	p.check("", "a1 a2 b1 b2", "")
+	p.write("images/page.png", "new")
+	p.check("", "a1 a2", "")
+	p.write("scripts/read.py", "new")
+	p.check("", "b1 b2", "")
+	p.write("images-2/page.png", "in no declared folder")
+	p.check("", "a1 a2 b1 b2", "")
+}
+
+func TestReportNamesTheCommitOfEachLastPass_Slow(t *testing.T) {
+	p := newProject(t)
+	p.check("", "", "not run; no pass is recorded", "-budget", "1ns")
+	commit := p.commit()
+	p.check("", "a1 a2 b1 b2", "")
+	p.prints(p.check("", "", ""), "ok in an earlier run, at "+commit+"\n")
+
+	p.write("b/more_test.go", "package p\n")
+	p.check("", "", "not run; last passed at "+commit+"\n", "-budget", "1ns")
+	out := p.check("failb1", "b1 b2", "FAILED; last passed at "+commit+"\n")
+	p.prints(out, "sample/a\t(passed at "+commit+")")
+	p.check("", "b1", "")
+	p.prints(p.check("", "", ""), "ok in an earlier run, at "+commit+" with changes\n")
 }
 
 func TestTargetsThatAreNotRecordedAlwaysRun_Slow(t *testing.T) {

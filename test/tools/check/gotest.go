@@ -27,7 +27,7 @@ type testRun struct {
 	goCommand     string
 	before, after []string // the flags around the packages
 	log, out      io.Writer
-	dirs          map[string]string // relative to the root, by import path; empty without records
+	inputs        map[string]string // the hash of what each package depends on, by import path; empty without records
 }
 
 // goTest runs go test with args, in which the packages are adjacent and start with "./".
@@ -40,7 +40,7 @@ func goTest(goCommand string, args []string, out io.Writer) error {
 	for end < len(args) && isPackage(args[end]) {
 		end++
 	}
-	t := &testRun{goCommand: goCommand, before: args[:first], after: args[end:], out: out, dirs: map[string]string{}}
+	t := &testRun{goCommand: goCommand, before: args[:first], after: args[end:], out: out, inputs: map[string]string{}}
 	if err := json.Unmarshal([]byte(os.Getenv(jobVariable)), &t.job); err != nil {
 		return fmt.Errorf("%s: %w", jobVariable, err)
 	}
@@ -68,31 +68,25 @@ func (t *testRun) flag(name string) string {
 
 // part returns the part for a test, or for its package if test is empty.
 func (t *testRun) part(pkg, test string) part {
-	tree := t.Records.Tree
-	return part{name: fmt.Sprintln(t.Target, t.flag("-run"), pkg, test), inputs: hash(tree.Product, tree.Tests[t.dirs[pkg]])}
+	return part{name: fmt.Sprintln(t.Target, t.flag("-run"), pkg, test), inputs: t.inputs[pkg]}
 }
 
 // resume runs the packages and long tests that have not passed yet.
 func (t *testRun) resume(patterns []string) error {
-	list := exec.Command(t.goCommand, append([]string{"list", "-tags", t.flag("-tags"), "-f", "{{.ImportPath}} {{.Dir}}"}, patterns...)...)
-	list.Stderr = os.Stderr
-	listed, err := list.Output()
+	packages, err := listPackages(t.goCommand, t.Records.Root, t.flag("-tags"), patterns)
 	if err != nil {
-		return fmt.Errorf("go list: %w", err)
+		return err
 	}
 	var failures, rest []string
 	var errs []error
-	for line := range strings.Lines(string(listed)) {
-		pkg, dir, _ := strings.Cut(strings.TrimSpace(line), " ")
-		t.dirs[pkg], err = filepath.Rel(t.Records.Root, dir)
-		if err != nil || !filepath.IsLocal(t.dirs[pkg]) {
-			return fmt.Errorf("%s is not in %s", dir, t.Records.Root)
-		}
-		_, done := t.Records.passed(t.part(pkg, ""))
-		passedTests, failedTests := t.longTests(pkg, dir)
+	for _, listed := range packages {
+		pkg := listed.importPath
+		t.inputs[pkg] = t.Records.Tree.inputsOf(listed.dir, listed.importedDirs)
+		recorded, done := t.Records.passed(t.part(pkg, ""))
+		passedTests, failedTests := t.longTests(pkg, filepath.Join(t.Records.Root, listed.dir))
 		switch {
 		case done:
-			fmt.Fprintf(t.out, "ok  \t%s\t(earlier run)\n", pkg)
+			fmt.Fprintf(t.out, "ok  \t%s\t(passed at %s)\n", pkg, recorded.Commit)
 		case len(passedTests)+len(failedTests) > 0:
 			errs = append(errs, t.resumePackage(pkg, passedTests, failedTests))
 		case t.Records.failed(t.part(pkg, "")):

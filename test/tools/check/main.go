@@ -8,7 +8,8 @@
 //
 // With -records, passes are recorded under a hash of the source tree, and a later run does only what is
 // missing. The Makefile calls the second form in place of "go test", which does the same for each package
-// and for each test named Test..._Long. With -only, the other targets always run.
+// and for each test named Test..._Long, under a hash of only the files that the package depends on; see
+// inputs.txt. With -only, the other targets always run.
 package main
 
 import (

@@ -5,66 +5,15 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 )
 
 func hash(parts ...string) string {
 	return fmt.Sprintf("%.16x", sha256.Sum256([]byte(strings.Join(parts, "\x00"))))
-}
-
-// tree has the hashes of the files that git does not ignore, whether or not they are committed.
-type tree struct {
-	Whole   string
-	Product string            // all but the documents and the _test.go files
-	Tests   map[string]string // by directory: its _test.go files, and the documents if its code names one
-}
-
-// releaseList counts as part of the product, because test/servers reads it for the tests of other packages.
-const releaseList = "docs/reference/compatibility.md"
-
-// namesDocument matches Go code that may read a document: a string with a Markdown file or the folder docs in it.
-var namesDocument = regexp.MustCompile("\\.md[\"`]|[\"`/]docs[\"`/]")
-
-func readTree(root string) (tree, error) {
-	list := exec.Command("git", "-C", root, "ls-files", "-z", "--cached", "--others", "--exclude-standard")
-	list.Stderr = os.Stderr
-	out, err := list.Output()
-	if err != nil {
-		return tree{}, fmt.Errorf("listing the source tree with git: %w", err)
-	}
-	t := tree{Tests: map[string]string{}}
-	documents, readers := "", map[string]bool{}
-	for _, name := range slices.Sorted(strings.FieldsFuncSeq(string(out), func(r rune) bool { return r == 0 })) {
-		content, err := os.ReadFile(filepath.Join(root, name))
-		if errors.Is(err, fs.ErrNotExist) { // deleted, but still in the index
-			continue
-		} else if err != nil {
-			return tree{}, err
-		}
-		sum, dir := hash(name, string(content)), filepath.Dir(name)
-		t.Whole = hash(t.Whole, sum)
-		switch {
-		case strings.HasSuffix(name, "_test.go"):
-			t.Tests[dir] = hash(t.Tests[dir], sum)
-		case strings.HasSuffix(name, ".md") && name != releaseList:
-			documents = hash(documents, sum)
-		default:
-			t.Product = hash(t.Product, sum)
-		}
-		if strings.HasSuffix(name, ".go") && namesDocument.Match(content) {
-			readers[dir] = true
-		}
-	}
-	for dir := range readers {
-		t.Tests[dir] = hash(t.Tests[dir], documents)
-	}
-	return t, nil
 }
 
 // part is something that can pass: a target, a package of a target, or a test.
@@ -76,7 +25,14 @@ type part struct {
 // records remembers passes and failures, with a file for each. The zero value remembers nothing.
 type records struct {
 	Dir, Root, Settings string
-	Tree                tree // at the start of the run
+	Tree                tree   // at the start of the run
+	Commit              string // of that tree
+}
+
+// pass is the record of a part that has passed.
+type pass struct {
+	Seconds float64
+	Commit  string
 }
 
 func openRecords(dir, settings string) (records, error) {
@@ -96,7 +52,21 @@ func openRecords(dir, settings string) (records, error) {
 		dir = filepath.Join(root, dir)
 	}
 	t, err := readTree(root)
-	return records{Dir: dir, Root: root, Settings: settings, Tree: t}, errors.Join(err, os.MkdirAll(dir, 0o755))
+	return records{Dir: dir, Root: root, Settings: settings, Tree: t, Commit: describeCommit(root)}, errors.Join(err, os.MkdirAll(dir, 0o755))
+}
+
+// describeCommit names the commit that is checked out, and says if the files differ from it.
+func describeCommit(root string) string {
+	commit, err := exec.Command("git", "-C", root, "rev-parse", "--short=8", "--verify", "--quiet", "HEAD").Output()
+	if err != nil {
+		return "no commit"
+	}
+	name := strings.TrimSpace(string(commit))
+	changes, err := exec.Command("git", "-C", root, "status", "--porcelain").Output()
+	if err != nil || len(changes) > 0 {
+		return name + " with changes"
+	}
+	return name
 }
 
 func (r records) enabled() bool { return r.Dir != "" }
@@ -108,14 +78,22 @@ func (r records) passFile(p part) string {
 // failFile ignores the inputs, so that a failure still goes first after its fix.
 func (r records) failFile(p part) string { return filepath.Join(r.Dir, "failed-"+hash(p.name)) }
 
-// passed returns the seconds that a part took, if it has passed with these inputs.
-func (r records) passed(p part) (seconds float64, ok bool) {
+// lastFile has the latest pass of a part, with any inputs and settings.
+func (r records) lastFile(p part) string { return filepath.Join(r.Dir, "last-"+hash(p.name)) }
+
+// passed returns the pass of a part with these inputs, if there is one.
+func (r records) passed(p part) (pass, bool) { return r.read(r.passFile(p)) }
+
+// lastPassed returns the latest pass of a part, which may be stale.
+func (r records) lastPassed(p part) (pass, bool) { return r.read(r.lastFile(p)) }
+
+func (r records) read(file string) (recorded pass, ok bool) {
 	if !r.enabled() {
-		return 0, false
+		return pass{}, false
 	}
-	data, err := os.ReadFile(r.passFile(p))
-	ok = err == nil && json.Unmarshal(data, &seconds) == nil
-	return seconds, ok
+	data, err := os.ReadFile(file)
+	ok = err == nil && json.Unmarshal(data, &recorded) == nil
+	return recorded, ok
 }
 
 func (r records) failed(p part) bool {
@@ -137,7 +115,11 @@ func (r records) pass(p part, seconds float64) error {
 	if now.Whole != r.Tree.Whole {
 		return errEdited
 	}
-	return errors.Join(os.RemoveAll(r.failFile(p)), os.WriteFile(r.passFile(p), fmt.Appendln(nil, seconds), 0o644))
+	data, err := json.Marshal(pass{Seconds: seconds, Commit: r.Commit})
+	if err != nil {
+		return err
+	}
+	return errors.Join(os.RemoveAll(r.failFile(p)), os.WriteFile(r.passFile(p), data, 0o644), os.WriteFile(r.lastFile(p), data, 0o644))
 }
 
 func (r records) fail(p part) error {

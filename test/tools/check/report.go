@@ -34,8 +34,25 @@ func (r *runner) report(targets []string) {
 	fmt.Fprintln(r.out, "== time taken")
 	for _, target := range targets {
 		got := r.results[target]
-		fmt.Fprintf(r.out, "%-12s %5.0f s  %5.0f s of CPU  %s\n", target, got.seconds, got.cpu, got.outcome)
+		fmt.Fprintf(r.out, "%-12s %5.0f s  %5.0f s of CPU  %s\n", target, got.seconds, got.cpu, r.describe(target))
 	}
+}
+
+// describe returns the outcome of a target and, unless it has passed in this run, the commit at which it last passed.
+func (r *runner) describe(target string) string {
+	got := r.results[target]
+	kept := r.recordsOf(target)
+	if got.outcome == passed || !kept.enabled() {
+		return string(got.outcome)
+	}
+	if got.outcome == earlier {
+		return fmt.Sprintf("%s, at %s", got.outcome, got.commit)
+	}
+	last, hasPassed := kept.lastPassed(r.part(target))
+	if !hasPassed {
+		return fmt.Sprintf("%s; no pass is recorded", got.outcome)
+	}
+	return fmt.Sprintf("%s; last passed at %s", got.outcome, last.Commit)
 }
 
 // timings leaves out cached packages, whose output has the times of an earlier run.

@@ -59,6 +59,7 @@ const (
 type result struct {
 	outcome      outcome
 	seconds, cpu float64
+	commit       string // of an earlier pass
 }
 
 type runner struct {
@@ -93,8 +94,9 @@ func (r *runner) runAll(ctx context.Context, stages []stage) error {
 	}
 	for _, target := range all {
 		r.results[target] = result{outcome: notRun}
-		if seconds, ok := r.recordsOf(target).passed(r.part(target)); ok {
-			r.results[target] = result{outcome: earlier, seconds: seconds}
+		recorded, hasPassed := r.recordsOf(target).passed(r.part(target))
+		if hasPassed {
+			r.results[target] = result{outcome: earlier, seconds: recorded.Seconds, commit: recorded.Commit}
 		} else if resumable && r.records.failed(r.part(target)) {
 			failures = append(failures, target)
 		}
