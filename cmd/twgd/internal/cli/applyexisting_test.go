@@ -40,6 +40,7 @@ func newRetypedAmountLab(t *testing.T, query string) *oldRowLab {
 }
 
 func TestRetypingAnotherProgramsColumnIsRefusedWithANewColumnAsRemedy_Slow(t *testing.T) {
+	t.Parallel()
 	const advised = `select * rename ("amount" as "amount_2")`
 	for name, query := range map[string]string{"with a query": "select * from orders where not __kafka_tombstone", "without": ""} {
 		t.Run(name, func(t *testing.T) {

@@ -240,6 +240,7 @@ func declareAndMask(t *testing.T, kind sinkKind) {
 }
 
 func TestAMaskIsRefusedWithItsCause_Slow(t *testing.T) {
+	t.Parallel()
 	for cause, sink := range map[string]string{
 		"a files sink cannot record which of its rows are masked": `files: {to: "s3://bucket/db", format: ndjson, rows: typed}`,
 		"the sink is a replica":                                   `delta: {to: "s3://bucket/db", keep: latest, key: [id], key_from: value, deletes: ignore}`,

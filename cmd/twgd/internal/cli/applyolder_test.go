@@ -115,6 +115,7 @@ func TestOldCodesOutlastAQueryThatGivesTheirColumnANumber_Slow(t *testing.T) {
 }
 
 func TestOldRowsGetTheirTypeBackWhenAMaskIsRemoved_Slow(t *testing.T) {
+	t.Parallel()
 	const mask = "replace (length(email) as email) "
 	for name, removed := range map[string][]string{"from the query": {mask}, "with the query": {mask, "from: clean, ", "from: clean, ", `tables: [{name: clean, sql: "select * from orders"}]`}} {
 		t.Run(name, func(t *testing.T) {

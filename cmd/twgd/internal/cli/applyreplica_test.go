@@ -59,6 +59,7 @@ func TestRepairOfAMaskedTableWarnsOfUnmaskedOldRows_Slow(t *testing.T) {
 }
 
 func TestRepairDoesNotWarnOfUnmaskedRowsUnlessAMaskWasAdded_Slow(t *testing.T) {
+	t.Parallel()
 	const filter = "select * from orders where id >= 0"
 	const mask = "select * replace (md5(email) as email) from orders"
 	for name, queries := range map[string][2]string{"an added filter": {"", filter}, "a mask from the start": {mask, mask}} {

@@ -97,6 +97,7 @@ func TestErasureAndRebuildInvalidateTheCheckpoint_Slow(t *testing.T) {
 }
 
 func TestVerdictNamesTheRowsThatAreNoLongerExpected_Slow(t *testing.T) {
+	t.Parallel()
 	e := newAudited(t, "every: 1s")
 	e.stop()
 	e.replace("{name: lake,", "{name: lake, expect_rows_for: 1s,")

@@ -38,6 +38,7 @@ func (e *edited) alterEmail() (altered func() bool) {
 }
 
 func TestANodeReportsAnAlteredValueUntilApplyRepairsIt_Slow(t *testing.T) {
+	t.Parallel()
 	e := newAudited(t, "every: 1s")
 	e.run(exit.Done, "status", "lake: verified ")
 	e.alterEmail()
@@ -58,6 +59,7 @@ func TestANodeReportsAnAlteredValueUntilApplyRepairsIt_Slow(t *testing.T) {
 }
 
 func TestANodeRepairsTheSameDamageOnce_Slow(t *testing.T) {
+	t.Parallel()
 	e := newAudited(t, "every: 1s, repair: true")
 	altered := e.alterEmail()
 	e.until("the repair", func() bool {
@@ -99,6 +101,7 @@ func TestTheDemoFindsAndRewritesADeletedFile_Slow(t *testing.T) {
 }
 
 func TestWithdrawnFindingLeavesNoPendingStepInTheStatus_Slow(t *testing.T) {
+	t.Parallel()
 	e := newAudited(t, "every: 1s")
 	e.alterEmail()
 	e.auditSays("failed", "email")
@@ -128,6 +131,7 @@ func TestANodeDoesNotReadFilesBeyondMaxAge_Slow(t *testing.T) {
 }
 
 func TestTheStatusShowsTheVerdictOfAManualAudit(t *testing.T) {
+	t.Parallel()
 	for _, every := range []string{"auto", "never"} {
 		t.Run(every, func(t *testing.T) {
 			t.Parallel()
@@ -159,6 +163,7 @@ func TestTheStatusShowsTheVerdictOfAManualAudit(t *testing.T) {
 }
 
 func TestAuditPassesIfItCannotStoreItsVerdict(t *testing.T) {
+	t.Parallel()
 	e := newEdited(t)
 	e.stop()
 	e.must(os.MkdirAll(e.dir+"/raw/orders/_audit/verdicts.json/in-the-way", 0o755))

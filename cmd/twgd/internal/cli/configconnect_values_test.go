@@ -64,6 +64,7 @@ func (l *lab) rowsOfConverted(settings string, values ...string) (rows []string)
 }
 
 func TestConvertedConnectorsWriteTheConnectorsRows_Slow(t *testing.T) {
+	t.Parallel()
 	const (
 		s3       = "connector.class=S3Sink; s3.bucket.name=b; format.class=JsonFormat; "
 		aiven    = "connector.class=AivenKafkaConnectS3Sink; aws.s3.bucket.name=b; format.output.type=jsonl; key.converter=StringConverter; "

@@ -48,6 +48,7 @@ func TestDeprecatedMetricsEqualTheirSuccessors_Slow(t *testing.T) {
 
 // A sink whose location is a regular file takes nothing, so its queue fills up.
 func TestDeprecatedCountsOfAnUnavailableSink_Slow(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	file := l.config("one", "", ", queue: 1MiB")
 	l.edited(file, "shutdown_grace: 10s", "shutdown_grace: 1s")
@@ -83,6 +84,7 @@ func (w *secondWrite) Write(p []byte) (int, error) {
 }
 
 func TestWatchRepeatsUntilInterrupted_Slow(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	file := l.clustered(l.config("one", "", ""))
 	l.start(file)

@@ -64,6 +64,7 @@ func describeCommand(w io.Writer, cmd *cobra.Command) {
 
 // TestManualCommandsExist checks the commands and flags in the manual's code spans and indented blocks.
 func TestManualCommandsExist(t *testing.T) {
+	t.Parallel()
 	invocation := regexp.MustCompile("(?m)(?:^    |`)(?:bin/)?twgd ([a-z][^`#|;\n]*)")
 	for name, page := range manualPages(t) {
 		for _, m := range invocation.FindAllStringSubmatch(page, -1) {

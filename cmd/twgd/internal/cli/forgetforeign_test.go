@@ -121,6 +121,7 @@ func TestErasureNamesTheSinksWithRowsOfOtherPrograms_Slow(t *testing.T) {
 }
 
 func TestBackfilledRowDoesNotEraseTheOldRecordAtItsOffset_Slow(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct{ id, options string }{
 		"random id":         {id: `"7b0c1f0e-5a52-4c1d-9c57-0d6f3a1e2b44"`},
 		"no id":             {id: "null"},
@@ -169,6 +170,7 @@ func TestHeadlineNamesWhatAnErasureHasLeftUnchecked(t *testing.T) {
 }
 
 func TestBackfilledRowInADerivedTableDoesNotSelectAnOldRecord_Slow(t *testing.T) {
+	t.Parallel()
 	const parts = "select id, email, part from orders, unnest(string_to_array(email, '@')) as part"
 	for name, c := range map[string]struct{ query, lakeFrom string }{
 		"alone at its offset":      {"select * from orders where id > 1", ""},

@@ -63,6 +63,7 @@ func TestErasureReportsATextFileWithInventedOffsets_Slow(t *testing.T) {
 }
 
 func TestMergedFileIsReportedOnlyWhileItHasAMatchingRow_Slow(t *testing.T) {
+	t.Parallel()
 	for name, ofSink := range map[string]string{"plain": "", "masked": "from: hidden, "} {
 		t.Run(name, func(t *testing.T) {
 			l, own := newLakeLab(t, ofSink, "")

@@ -52,6 +52,7 @@ func (l *restoreLab) eraseID(id string) {
 }
 
 func TestRenameKeepsTheHistory_Slow(t *testing.T) {
+	t.Parallel()
 	for name, kafka := range map[string]bool{"kafka": true, "files": false} {
 		t.Run(name, func(t *testing.T) {
 			l := newIdentityLab(t, kafka)
@@ -130,6 +131,7 @@ func sendAt(l *lab, at time.Time, ids ...int) {
 }
 
 func TestApplyMovesAStreamToAnotherCluster_Slow(t *testing.T) {
+	t.Parallel()
 	for _, layout := range []string{"shared: false", "shared: true"} {
 		t.Run(layout, func(t *testing.T) {
 			l, at := newIdentityLab(t, true), time.Now().Add(-time.Hour)

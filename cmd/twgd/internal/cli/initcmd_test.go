@@ -97,6 +97,7 @@ func TestInitFindsChangeEventsThroughTheRegistry(t *testing.T) {
 }
 
 func TestANewFieldKeepsItsFractionsWithTheConfigurationOfInit(t *testing.T) {
+	t.Parallel()
 	for _, source := range []string{"topic", "files"} {
 		t.Run(source, func(t *testing.T) {
 			t.Parallel()

@@ -33,7 +33,7 @@ import (
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if f := flag.Lookup("test.parallel"); f.Value.String() == f.DefValue {
-		_ = f.Value.Set("8") // the parallel tests mostly wait for timers
+		_ = f.Value.Set("32") // the parallel tests mostly wait for timers, such as the 15 seconds of an erasure
 	}
 	goleak.VerifyTestMain(m)
 }

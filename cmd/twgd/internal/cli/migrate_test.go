@@ -8,6 +8,7 @@ import (
 )
 
 func TestMigrateLeavesCurrentDataAlone_Slow(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	file := l.config("one", "", "")
 	l.produce("1")
@@ -38,6 +39,7 @@ func TestMigrateSaysWhenItFindsNoData(t *testing.T) {
 }
 
 func TestValidateBlamesTheDataAndNotTheConnection_Slow(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	file := l.config("one", "", "")
 	l.produce("1")

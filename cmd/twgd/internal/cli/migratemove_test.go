@@ -362,6 +362,7 @@ func TestMoveOfAFilesSink(t *testing.T) {
 
 // TestOldConfigurationAfterAMove_Slow moves a real node's lake, and then its raw.
 func TestOldConfigurationAfterAMove_Slow(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	l.produce("1", "2")
 	first := l.config("one", "", "")
@@ -390,6 +391,7 @@ func TestOldConfigurationAfterAMove_Slow(t *testing.T) {
 
 // TestMoveRefusesAnUnmountedOrigin_Slow hides an old location before the move, and after an interruption.
 func TestMoveRefusesAnUnmountedOrigin_Slow(t *testing.T) {
+	t.Parallel()
 	for dir, advice := range map[string]string{"raw": "--stream NAME", "lake": "has written files"} {
 		for _, steps := range []int{0, 2} {
 			m := newMover(t, toSharedRaw, toSharedLake)

@@ -10,6 +10,7 @@ import (
 )
 
 func TestPlanTriesATypeOnASample_Slow(t *testing.T) {
+	t.Parallel()
 	e := newEdited(t)
 	e.stop()
 	e.replace("email: text", "email: date", "upper(email)", "1")
@@ -18,6 +19,7 @@ func TestPlanTriesATypeOnASample_Slow(t *testing.T) {
 }
 
 func TestPlanWaitsForAnOpenErasure_Slow(t *testing.T) {
+	t.Parallel()
 	e := newEdited(t)
 	e.stop()
 	e.run(exit.Done, "forget --where id=1 --yes --no-wait")
@@ -30,6 +32,7 @@ func TestPlanWaitsForAnOpenErasure_Slow(t *testing.T) {
 }
 
 func TestPlanSaysThatAFormerLocationKeepsItsRows_Slow(t *testing.T) {
+	t.Parallel()
 	e := newEdited(t)
 	e.stop()
 	e.replace(e.dir+"/lake", e.dir+"/other")

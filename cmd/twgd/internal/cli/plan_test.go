@@ -86,6 +86,7 @@ func (e *edited) addSink() {
 }
 
 func TestApplyEditsAndFillsWithoutANode_Slow(t *testing.T) {
+	t.Parallel()
 	for _, raw := range []string{"raw: {", "raw: {shared: true, "} {
 		e := newEdited(t, "raw: {", raw)
 		e.stop()
@@ -109,6 +110,7 @@ func TestApplyEditsAndFillsWithoutANode_Slow(t *testing.T) {
 }
 
 func TestApplyReloadsARunningNode_Slow(t *testing.T) {
+	t.Parallel()
 	e := newEdited(t, "name: lake,", "name: lake, from: masked,")
 	e.replace(" from: masked,", "")
 	e.run(exit.Done, "validate --connect", "from was removed", "; the sink is blocked until you run `twgd apply`")
@@ -127,6 +129,7 @@ func TestApplyReloadsARunningNode_Slow(t *testing.T) {
 }
 
 func TestStatusNamesARebuildThatHasFailed_Slow(t *testing.T) {
+	t.Parallel()
 	e := newEdited(t)
 	files := e.contents("lake", ".ndjson")
 	for path, text := range files {
@@ -147,6 +150,7 @@ func TestStatusNamesARebuildThatHasFailed_Slow(t *testing.T) {
 }
 
 func TestApplyNamesANodeWithAnotherFile_Slow(t *testing.T) {
+	t.Parallel()
 	e := newEdited(t)
 	other := *e
 	other.file += ".new"
@@ -157,6 +161,7 @@ func TestApplyNamesANodeWithAnotherFile_Slow(t *testing.T) {
 }
 
 func TestTakingBackAWaitingTypeLeavesNoStep_Slow(t *testing.T) {
+	t.Parallel()
 	e := newEdited(t)
 	e.replace("email: text", "email: date", "upper(email)", "1")
 	e.run(exit.Done, "reload", "the declaration has no effect until you run `twgd apply`")
@@ -167,6 +172,7 @@ func TestTakingBackAWaitingTypeLeavesNoStep_Slow(t *testing.T) {
 }
 
 func TestApplyLeavesRowsOutsideItsRange_Slow(t *testing.T) {
+	t.Parallel()
 	e := newEdited(t, "name: lake,", "name: lake, from: masked,")
 	e.replace("upper(email)", "email || '1'")
 	e.apply("--new-rows-only")
@@ -182,6 +188,7 @@ func TestApplyLeavesRowsOutsideItsRange_Slow(t *testing.T) {
 }
 
 func TestApplyRepairsWhatAnAuditHasFound_Slow(t *testing.T) {
+	t.Parallel()
 	e := newEdited(t)
 	e.stop()
 	for path, text := range e.contents("lake", ".ndjson") {
@@ -199,6 +206,7 @@ func TestApplyRepairsWhatAnAuditHasFound_Slow(t *testing.T) {
 }
 
 func TestAuditWorksIfItCannotStoreFindings_Slow(t *testing.T) {
+	t.Parallel()
 	e := newEdited(t)
 	e.stop()
 	e.must(os.MkdirAll(filepath.Join(e.dir, "raw/orders/_changes/sinks/lake/findings.json/in-the-way"), 0o755))
@@ -214,6 +222,7 @@ func TestValidateSaysThatAMaskChangesNoSink(t *testing.T) {
 }
 
 func TestApplyAsks_Slow(t *testing.T) {
+	t.Parallel()
 	e := newEdited(t)
 	e.stop()
 	e.replace("qty: bigint", "qty: double")

@@ -70,6 +70,7 @@ func TestRebuildRepairsManifests_Slow(t *testing.T) {
 }
 
 func TestAuditNamesOneCommandThatRepairsAllSinks_Slow(t *testing.T) {
+	t.Parallel()
 	for name, accident := range fileAccidents {
 		t.Run(name, func(t *testing.T) {
 			l, damaged := newRepairLab(t), []string{"lake", "days", "lines"}

@@ -20,6 +20,7 @@ func (l *lab) typedLake(name, columns string) string {
 }
 
 func TestRetypeRefusesMistakes(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	file := l.typedLake("one", "id: bigint")
 	l.produce(`{"id": 1, "n": 2, "a\u001b[2Jb": 3}`)
@@ -60,6 +61,7 @@ func TestRetypeRefusesATypeThatEmptiesTheColumn(t *testing.T) {
 }
 
 func TestRetypeInAClusterLeavesOutDuplicates(t *testing.T) {
+	t.Parallel()
 	l := newLab(t)
 	file := l.clustered(l.deduped(l.typedLake("one", "id: bigint"), "    contract: {unique: true}\n    dedup: {mode: drop}\n"))
 	l.start(file)

@@ -147,6 +147,7 @@ func (l *restoreLab) rebuildAll() {
 }
 
 func TestRestoredRawIsRefilledFromItsSource_Slow(t *testing.T) {
+	t.Parallel()
 	for name, kafka := range map[string]bool{"kafka": true, "files": false} {
 		t.Run(name, func(t *testing.T) {
 			l := newRestoreLab(t, kafka)
@@ -176,6 +177,7 @@ func TestBackupFromBeforeTheFirstFileIsRestored_Slow(t *testing.T) {
 }
 
 func TestRowsThatRawHasLostSurviveARebuildAndCanBeErased_Slow(t *testing.T) {
+	t.Parallel()
 	for _, late := range []bool{false, true} {
 		t.Run(fmt.Sprint("late=", late), func(t *testing.T) {
 			l := newRestoreLab(t, false)
@@ -271,6 +273,7 @@ func TestRebuildLogsTheForgottenRejectsOfAFileThatItKeeps_Slow(t *testing.T) {
 
 // Release 0.3.0 wrote files as if the later ones did not exist.
 func TestRebuildResolvesFilesThatOverlap_Slow(t *testing.T) {
+	t.Parallel()
 	for name, kafka := range map[string]bool{"same records": true, "other records": false} {
 		t.Run(name, func(t *testing.T) {
 			l := newRestoreLab(t, kafka)

@@ -33,6 +33,7 @@ func (e *edited) restartAsHost() func(func(context.Context, change.Nodes)) {
 }
 
 func TestNodeRepairsASinkButLeavesEditsToTheUser_Slow(t *testing.T) {
+	t.Parallel()
 	e := newEdited(t)
 	start := e.restartAsHost()
 	run := func(task change.Task, want error) {

@@ -57,6 +57,7 @@ func TestErasureFindsAnEarlierRecordThatHasOutlivedTheErasedOne_Slow(t *testing.
 }
 
 func TestAuditFindsAReplicaThatWasRestoredFromBeforeRaw_Slow(t *testing.T) {
+	t.Parallel()
 	t.Run("after a run", func(t *testing.T) { restoredReplica(t).hasMissedChangesAfter("run", "--once") })
 	t.Run("after a repair", func(t *testing.T) { restoredReplica(t).hasMissedChangesAfter("apply", "--yes") })
 	t.Run("after a replacement", func(t *testing.T) {
