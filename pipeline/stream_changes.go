@@ -147,11 +147,11 @@ func (s *Stream) recordSettings(ctx context.Context, o *openStream) error {
 		if err := s.cfg.recordPlace(ctx, o.bucket, &s.cfg.Sinks[i]); err != nil {
 			return err
 		}
-		if slices.ContainsFunc(k.Written, func(old change.Settings) bool { return maps.Equal(old, k.Settings.InEffect(old, f.Columns)) }) {
+		if slices.ContainsFunc(k.Written, func(old change.Settings) bool { return maps.Equal(old, k.InEffect(old, f.Columns)) }) {
 			continue
 		}
 		if len(k.Written) > 0 {
-			k.Settings = k.Settings.InEffect(k.Written[0], f.Columns)
+			k.Settings = k.InEffect(k.Written[0], f.Columns)
 		}
 		err = s.cfg.forApply().Changes(o.bucket).Record(ctx, k.Name, k.Settings)
 	}

@@ -101,7 +101,8 @@ func (s Settings) WithQuery(hash string) Settings {
 
 // InEffect returns the settings with which a node writes before an apply: the layout and the types that wait for it
 // are the earlier ones. Taking such an edit back therefore leaves nothing to do.
-func (s Settings) InEffect(earlier Settings, columns []Column) Settings {
+func (k *Sink) InEffect(earlier Settings, columns []Column) Settings {
+	s := k.Settings
 	if s[From] != earlier[From] || s[Unnest] != earlier[Unnest] { // the sink is blocked
 		return earlier
 	}

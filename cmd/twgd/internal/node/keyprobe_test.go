@@ -261,7 +261,8 @@ func (p *keyProbe) settingsRole(edited storedState) string {
 	if maps.Equal(edited.rows, unedited.rows) {
 		return "none"
 	}
-	if maps.Equal(edited.rows.InEffect(unedited.rows, nil), unedited.rows) { // the edit waits for an apply
+	sink := change.Sink{Settings: edited.rows}
+	if maps.Equal(sink.InEffect(unedited.rows, nil), unedited.rows) { // the edit waits for an apply
 		return "layout"
 	}
 	return "row"
