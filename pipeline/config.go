@@ -22,28 +22,29 @@ import (
 //
 // Name is the stream's id, here and in every package that stores something. Label is only shown, and may be empty.
 type Config struct {
-	Label        string                  `yaml:"name" required:"set the stream name" pattern:"^[a-z0-9_-]{1,100}$" form:"up to 100 of a-z, 0-9, _ and -" example:"orders" doc:"Stream name, used in commands, queries, the status and metrics. To rename a stream, set id to its first name."`
-	Name         string                  `yaml:"id" auto:"name" pattern:"^[a-z0-9_-]{1,100}$" form:"up to 100 of a-z, 0-9, _ and -" example:"#orders" doc:"Identity under which the stream's data is stored. Another id is another stream."`
+	Label        string                  `yaml:"name" reach:"planned" required:"set the stream name" pattern:"^[a-z0-9_-]{1,100}$" form:"up to 100 of a-z, 0-9, _ and -" example:"orders" doc:"Stream name, used in commands, queries, the status and metrics. To rename a stream, set id to its first name."`
+	Name         string                  `yaml:"id" reach:"planned" auto:"name" pattern:"^[a-z0-9_-]{1,100}$" form:"up to 100 of a-z, 0-9, _ and -" example:"#orders" doc:"Identity under which the stream's data is stored. Another id is another stream."`
 	Source       SourceConfig            `yaml:"source" required:"set the source to read from" doc:"Source of the records; exactly one kind."`
-	Raw          RawConfig               `yaml:"raw" required:"configure the raw store, which holds records before offsets are committed" doc:"Durable store that receives every record first. A stream with one sink may have state instead."`
-	State        StateConfig             `yaml:"state" replaces:"raw" doc:"Alternative to raw, for a Kafka or Pulsar source and exactly one sink. Offsets are committed when that sink has the rows."`
-	Ack          string                  `yaml:"ack" default:"batch" enum:"batch|record" doc:"batch gathers records before it stores and acknowledges them; record does both as soon as they arrive, at the cost of more writes."`
-	Budget       config.Size             `yaml:"budget" default:"64MiB" min:"1MiB" doc:"Maximum bytes in flight between the source and raw, across all partitions. Read-ahead uses up to a quarter."`
-	Contract     ContractConfig          `yaml:"contract" doc:"Guarantees made by the producers."`
-	Dedup        DedupConfig             `yaml:"dedup" doc:"Deduplication by content. Requires cluster.size of at least 1."`
+	Raw          RawConfig               `yaml:"raw" reach:"none" required:"configure the raw store, which holds records before offsets are committed" doc:"Durable store that receives every record first. A stream with one sink may have state instead."`
+	State        StateConfig             `yaml:"state" reach:"none" replaces:"raw" doc:"Alternative to raw, for a Kafka or Pulsar source and exactly one sink. Offsets are committed when that sink has the rows."`
+	Ack          string                  `yaml:"ack" reach:"none" default:"batch" enum:"batch|record" doc:"batch gathers records before it stores and acknowledges them; record does both as soon as they arrive, at the cost of more writes."`
+	Budget       config.Size             `yaml:"budget" reach:"none" pernode:"true" reload:"live" default:"64MiB" min:"1MiB" doc:"Maximum bytes in flight between the source and raw, across all partitions. Read-ahead uses up to a quarter."`
+	Contract     ContractConfig          `yaml:"contract" reach:"new_records" doc:"Guarantees made by the producers."`
+	Dedup        DedupConfig             `yaml:"dedup" reach:"new_records" doc:"Deduplication by content. Requires cluster.size of at least 1."`
 	Decode       schema.Config           `yaml:"decode" doc:"Decoding of values, for typed sinks and for commands that show or search them."`
-	Functions    []tables.FunctionConfig `yaml:"functions" example:"#" doc:"WebAssembly or sidecar functions for the queries of tables."`
-	Lookups      []tables.LookupConfig   `yaml:"lookups" example:"#" doc:"Small reference files that the queries of tables can join by a key."`
-	Secrets      []tables.SecretConfig   `yaml:"secrets" example:"#" doc:"Keys for the function hmac in the queries of tables."`
-	Tables       []tables.Config         `yaml:"tables" example:"#" doc:"Tables that SQL derives from the decoded values. A sink selects one with from."`
-	TableMisfits string                  `yaml:"table_misfits" default:"count" enum:"count|reject" doc:"What happens if a query or a rule reads a value that does not fit its column. count reads it as null and counts it; reject also rejects the record."`
-	Rollback     string                  `yaml:"rollback" default:"follow" enum:"follow|wait" doc:"What a sink does if the files have a query or settings that an apply has replaced. follow writes new rows with them, and warns; wait writes nothing until they are applied again."`
+	Functions    []tables.FunctionConfig `yaml:"functions" reach:"planned" example:"#" doc:"WebAssembly or sidecar functions for the queries of tables."`
+	Lookups      []tables.LookupConfig   `yaml:"lookups" reach:"planned" example:"#" doc:"Small reference files that the queries of tables can join by a key."`
+	Secrets      []tables.SecretConfig   `yaml:"secrets" reach:"planned" example:"#" doc:"Keys for the function hmac in the queries of tables."`
+	Tables       []tables.Config         `yaml:"tables" reach:"planned" example:"#" doc:"Tables that SQL derives from the decoded values. A sink selects one with from."`
+	TableMisfits string                  `yaml:"table_misfits" reach:"planned" default:"count" enum:"count|reject" doc:"What happens if a query or a rule reads a value that does not fit its column. count reads it as null and counts it; reject also rejects the record."`
+	Rollback     string                  `yaml:"rollback" reach:"planned" default:"follow" enum:"follow|wait" doc:"What a sink does if the files have a query or settings that an apply has replaced. follow writes new rows with them, and warns; wait writes nothing until they are applied again."`
 	Sinks        []SinkConfig            `yaml:"sinks" doc:"Destinations filled from raw. Without sinks, the stream is an archive."`
-	Quarantine   QuarantineConfig        `yaml:"quarantine" doc:"Readable copies of rejected records."`
-	Recovery     RecoveryConfig          `yaml:"recovery" doc:"Backfill of sinks from raw."`
-	Audit        AuditConfig             `yaml:"audit" doc:"Background comparison of the sinks with raw."`
+	Quarantine   QuarantineConfig        `yaml:"quarantine" reach:"none" doc:"Readable copies of rejected records."`
+	Recovery     RecoveryConfig          `yaml:"recovery" reach:"none" doc:"Backfill of sinks from raw."`
+	Audit        AuditConfig             `yaml:"audit" reach:"none" doc:"Background comparison of the sinks with raw."`
 
-	configured []string // the ids of all streams of its file; nil if it is not from one
+	configured []string  // the ids of all streams of its file; nil if it is not from one
+	kinds      kindTypes // empty if it is not from a file
 }
 
 // SourceConfig is one of the kinds of sources.
@@ -53,10 +54,10 @@ type SourceConfig struct {
 
 // RawConfig configures the raw store.
 type RawConfig struct {
-	To           config.Location `yaml:"to" required:"set the location of the raw store" example:"file:///var/lib/twgd/raw" doc:"A directory, or a bucket: s3://bucket/prefix?region=…&endpoint=…&use_path_style=true, gs://bucket/prefix or azblob://container/prefix?storage_account=…."`
+	To           config.Location `yaml:"to" pernode:"query" reload:"refused" required:"set the location of the raw store" example:"file:///var/lib/twgd/raw" doc:"A directory, or a bucket: s3://bucket/prefix?region=…&endpoint=…&use_path_style=true, gs://bucket/prefix or azblob://container/prefix?storage_account=…."`
 	Shared       bool            `yaml:"shared" default:"false" doc:"Set to true if every node mounts this directory. Nodes can then take over partitions, as with a bucket."`
 	Compression  string          `yaml:"compression" auto:"snappy in a local directory, otherwise zstd" enum:"zstd|snappy|deflate|null" example:"#snappy" doc:"Avro codec of segments. snappy uses a quarter of the CPU of zstd and twice the space. DuckDB and polars cannot read zstd."`
-	Flush        FlushConfig     `yaml:"flush" doc:"Commit thresholds; the first one reached applies."`
+	Flush        FlushConfig     `yaml:"flush" pernode:"true" doc:"Commit thresholds; the first one reached applies."`
 	Retain       config.Duration `yaml:"retain" default:"0s" example:"#90d" doc:"Retention time; 0s is unlimited. Older segments are deleted once every sink has written them."`
 	RetainBytes  config.Size     `yaml:"retain_bytes" default:"0B" example:"#2TiB" doc:"Retention size across all partitions, excluding node logs; 0B is unlimited. The oldest segments are deleted once every sink has written them, even within retain."`
 	RetainAtMost config.Duration `yaml:"retain_at_most" default:"0s" example:"#120d" doc:"Age at which records are deleted even if a sink has not written them; 0s is never. Audit reports the loss."`
@@ -66,9 +67,9 @@ type RawConfig struct {
 
 // FlushConfig limits what one commit to raw holds.
 type FlushConfig struct {
-	Bytes   config.Size     `yaml:"bytes" auto:"2MiB in a local directory, otherwise 16MiB" min:"1KiB" max:"1GiB" example:"#2MiB" doc:"Bytes before compression."`
-	Records int             `yaml:"records" default:"50000" min:"1" doc:"Records."`
-	Age     config.Duration `yaml:"age" auto:"100ms in a directory, 5s in a bucket; 2ms and 250ms if senders wait for acknowledgements" min:"1ms" max:"1d" example:"#100ms" doc:"Time since the first uncommitted record. Offset commits lag by this much. A lone sender that waits for its acknowledgement skips it."`
+	Bytes   config.Size     `yaml:"bytes" reload:"live" auto:"2MiB in a local directory, otherwise 16MiB" min:"1KiB" max:"1GiB" example:"#2MiB" doc:"Bytes before compression."`
+	Records int             `yaml:"records" reload:"live" default:"50000" min:"1" doc:"Records."`
+	Age     config.Duration `yaml:"age" reload:"live" auto:"100ms in a directory, 5s in a bucket; 2ms and 250ms if senders wait for acknowledgements" min:"1ms" max:"1d" example:"#100ms" doc:"Time since the first uncommitted record. Offset commits lag by this much. A lone sender that waits for its acknowledgement skips it."`
 }
 
 // ContractConfig states what the producers guarantee.
@@ -89,16 +90,16 @@ type DedupConfig struct {
 
 // SinkConfig is one sink of a stream, with the options of its kind.
 type SinkConfig struct {
-	Label     string          `yaml:"name" required:"set the sink name" pattern:"^[a-z0-9_-]{1,100}$" form:"up to 100 of a-z, 0-9, _ and -" doc:"Sink name, unique in the stream. To rename a sink, set id to its first name."`
-	Name      string          `yaml:"id" auto:"name" pattern:"^[a-z0-9_-]{1,100}$" form:"up to 100 of a-z, 0-9, _ and -" example:"#db" doc:"Identity under which the sink's progress is stored. Another id is another sink, filled from the start of raw."`
-	From      string          `yaml:"from" default:"" example:"#clean" doc:"The table whose rows the sink gets. If empty, it gets the stream's records."`
-	Deadline  config.Duration `yaml:"deadline" auto:"60s, or five times roll.age for files and lake tables" min:"1s" max:"7d" example:"#5m" doc:"How long rows stay in memory for an unavailable sink; afterwards they are read from raw. In a cluster, older rows are recovered by all nodes."`
-	Queue     config.Size     `yaml:"queue" default:"64MiB" min:"1MiB" doc:"Memory for queued rows, open files and row groups. Overflow is read from raw later."`
-	MaxRecord config.Size     `yaml:"max_record" default:"64MiB" min:"1B" doc:"Larger records are rejected for this sink; raw stores them in full."`
-	Durable   bool            `yaml:"durable" default:"true" doc:"If false, commits do not wait until the destination has made them durable. Requires raw, which refills what a crash loses."`
+	Label     string          `yaml:"name" reach:"planned" required:"set the sink name" pattern:"^[a-z0-9_-]{1,100}$" form:"up to 100 of a-z, 0-9, _ and -" doc:"Sink name, unique in the stream. To rename a sink, set id to its first name."`
+	Name      string          `yaml:"id" reach:"planned" auto:"name" pattern:"^[a-z0-9_-]{1,100}$" form:"up to 100 of a-z, 0-9, _ and -" example:"#db" doc:"Identity under which the sink's progress is stored. Another id is another sink, filled from the start of raw."`
+	From      string          `yaml:"from" reach:"planned" default:"" example:"#clean" doc:"The table whose rows the sink gets. If empty, it gets the stream's records."`
+	Deadline  config.Duration `yaml:"deadline" reach:"none" pernode:"true" reload:"live" auto:"60s, or five times roll.age for files and lake tables" min:"1s" max:"7d" example:"#5m" doc:"How long rows stay in memory for an unavailable sink; afterwards they are read from raw. In a cluster, older rows are recovered by all nodes."`
+	Queue     config.Size     `yaml:"queue" reach:"none" pernode:"true" reload:"live" default:"64MiB" min:"1MiB" doc:"Memory for queued rows, open files and row groups. Overflow is read from raw later."`
+	MaxRecord config.Size     `yaml:"max_record" reach:"new_records" default:"64MiB" min:"1B" doc:"Larger records are rejected for this sink; raw stores them in full."`
+	Durable   bool            `yaml:"durable" reach:"none" default:"true" doc:"If false, commits do not wait until the destination has made them durable. Requires raw, which refills what a crash loses."`
 
-	ExpectRowsFor config.Duration `yaml:"expect_rows_for" default:"0s" example:"#30d" doc:"Set it if you delete old rows: audits and repairs skip the records that raw stored longer ago. 0s expects all rows."`
-	Heartbeat     config.Duration `yaml:"heartbeat" default:"0s" max:"1d" example:"#1h" doc:"How often an idle table stores the time through which it is complete. In Iceberg and Delta, that is an empty commit. With 0s, only new rows advance the stored time."`
+	ExpectRowsFor config.Duration `yaml:"expect_rows_for" reach:"none" default:"0s" example:"#30d" doc:"Set it if you delete old rows: audits and repairs skip the records that raw stored longer ago. 0s expects all rows."`
+	Heartbeat     config.Duration `yaml:"heartbeat" reach:"none" since:"0.6.0" default:"0s" max:"1d" example:"#1h" doc:"How often an idle table stores the time through which it is complete. In Iceberg and Delta, that is an empty commit. With 0s, only new rows advance the stored time."`
 
 	config.Choice[sinks.Config] `choice:"sink"`
 
@@ -108,8 +109,8 @@ type SinkConfig struct {
 // QuarantineConfig configures the view of rejected records. It may leave some out, and never blocks
 // a sink.
 type QuarantineConfig struct {
-	To     config.Location `yaml:"to" auto:"the folder quarantine in node.data_dir" example:"file:///var/lib/twgd/quarantine" doc:"A directory or a bucket, as in raw.to."`
-	Budget config.Size     `yaml:"budget" default:"64MiB" min:"64KiB" doc:"Write queue size; overflow is dropped and counted."`
+	To     config.Location `yaml:"to" pernode:"true" auto:"the folder quarantine in node.data_dir" example:"file:///var/lib/twgd/quarantine" doc:"A directory or a bucket, as in raw.to."`
+	Budget config.Size     `yaml:"budget" pernode:"true" default:"64MiB" min:"64KiB" doc:"Write queue size; overflow is dropped and counted."`
 
 	config.Choice[sinks.Config] `choice:"quarantine" optional:"true"` // a write-only sink that also gets the rejects
 
@@ -146,6 +147,7 @@ func (x DedupConfig) Active() bool { return x.Mode == "measure" || x.Mode == "dr
 // Complete fills in the defaults that depend on other keys.
 func (s *Config) Complete(d *config.File, path, dataDir string) {
 	s.completeIDs()
+	s.kinds = kindTypes{sources: d.OptionTypes("source"), sinks: d.OptionTypes("sink")}
 	if s.Sole() && s.Raw.To == "" {
 		s.Raw.To, s.Raw.Shared = s.State.To, s.State.Shared
 		if s.keepsCursors() {
@@ -285,9 +287,9 @@ func deadline(roll time.Duration) config.Duration {
 
 // StateConfig configures a stream without raw.
 type StateConfig struct {
-	To     config.Location `yaml:"to" required:"set the location of the stream's state" example:"file:///var/lib/twgd/state" doc:"A directory or a bucket, as in raw.to. It holds first offsets, schemas and the reject log, but no records."`
+	To     config.Location `yaml:"to" pernode:"query" reload:"refused" required:"set the location of the stream's state" example:"file:///var/lib/twgd/state" doc:"A directory or a bucket, as in raw.to. It holds first offsets, schemas and the reject log, but no records."`
 	Shared bool            `yaml:"shared" default:"false" doc:"Set to true if every node mounts this directory."`
-	Retain config.Duration `yaml:"retain" default:"0s" example:"#7d" doc:"For Pulsar: how long the positions of messages are kept after they were read, if the sink has them; 0s means seven days. An audit or a recovery can read only these messages again."`
+	Retain config.Duration `yaml:"retain" since:"0.6.0" default:"0s" example:"#7d" doc:"For Pulsar: how long the positions of messages are kept after they were read, if the sink has them; 0s means seven days. An audit or a recovery can read only these messages again."`
 }
 
 const defaultStateRetention = config.Duration(7 * 24 * time.Hour)

@@ -15,7 +15,7 @@ type AuditConfig struct {
 
 	MaxAge config.Duration `yaml:"max_age" default:"0s" example:"#30d" doc:"Compare only the records that raw stored within this time, so that older files can move to a colder storage class. 0s compares all."`
 
-	TimeShare float64 `yaml:"time_share" default:"0" min:"0" max:"0.8" example:"#0.2" doc:"Fraction of the time between audits that each may take, on one core. 0 divides 0.05 among the streams of the file. An audit always gets at least 5s."`
+	TimeShare float64 `yaml:"time_share" since:"0.6.0" default:"0" min:"0" max:"0.8" example:"#0.2" doc:"Fraction of the time between audits that each may take, on one core. 0 divides 0.05 among the streams of the file. An audit always gets at least 5s."`
 }
 
 // auditSchedule returns false if nodes do not audit the stream.

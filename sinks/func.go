@@ -31,7 +31,7 @@ func Func(f func(ctx context.Context, b *Batch) error) Config { return &funcConf
 
 type funcConfig struct {
 	Defaults
-	Rows string `yaml:"rows" enum:"typed|bytes" auto:"typed if the stream decodes its values, otherwise bytes" example:"#typed" doc:"Whether the function receives decoded values or the original bytes."`
+	Rows string `yaml:"rows" reach:"planned" setting:"layout" reload:"refused" enum:"typed|bytes" auto:"typed if the stream decodes its values, otherwise bytes" example:"#typed" doc:"Whether the function receives decoded values or the original bytes."`
 
 	f func(context.Context, *Batch) error
 }

@@ -10,6 +10,7 @@ import (
 )
 
 //go:generate go test ./internal/cli -run ^(TestReferenceIsCurrent|TestCommandReferenceIsCurrent|TestMetricsAreDocumented)$ -update
+//go:generate go test ./internal/node -run ^TestRecordedKeysKeepTheirClasses_Slow$ -update
 
 // The linker may set these.
 var version, commit string

@@ -3,6 +3,7 @@ package change
 import (
 	"fmt"
 	"maps"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -25,11 +26,18 @@ func (in planInput) retype() {
 	in.Columns = []Column{{Topic: "orders", Name: "qty", From: "bigint", To: "double"}}
 }
 
+// dbOptions classifies the options of the sink that the tests edit.
+type dbOptions struct {
+	Key []string `yaml:"key" reach:"planned" setting:"layout"`
+	Nul string   `yaml:"nul" reach:"planned" setting:"row"`
+}
+
 // loaded returns a stream with 100 records, whose sink follows the configuration.
 func loaded() planInput {
 	settings := Settings{"decode.value.columns.qty": "bigint"}
 	f := &Facts{Raw: map[record.Partition]record.Span{orders: {To: 100}},
 		Sinks: []Sink{{Name: "db", Typed: true, Settings: settings, State: State{Written: []Settings{maps.Clone(settings)}}}}}
+	f.Sinks[0].Keys = OfSink.Structs(reflect.TypeFor[dbOptions]())
 	return planInput{f, &Options{}, &f.Sinks[0]}
 }
 

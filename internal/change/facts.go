@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/change/period"
+	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/table/topicname"
 )
@@ -56,7 +57,8 @@ func (c Column) String() string {
 type Sink struct {
 	Name     string
 	Typed    bool
-	Settings Settings // as configured
+	Settings Settings       // as configured
+	Keys     config.Structs // classifies its settings
 	Key      ValueKey
 	Rename   *topicname.Rules // its rename_topic, if it can have overrides
 	Keeps    time.Duration    // the configured period of a table sink's option retain, or 0
@@ -244,7 +246,7 @@ func (f *Facts) compare(e *Edit, old Settings, k *Sink) {
 		}
 		name, isColumn := strings.CutPrefix(path, "decode.value.columns.")
 		retyped := isColumn && old[path] != "" && now[path] != ""
-		e.addConversion(describe(path, old[path], now[path]), slices.Contains(layoutKeys, path))
+		e.addConversion(describe(path, old[path], now[path]), k.isLayout(path))
 		e.Converts = e.Converts && (retyped || path == partitionByKey || k.Begun != nil && DeclaresAny(path, k.Begun.Retyped) || DeclaresAny(path, filled))
 		if top, _, nested := strings.Cut(name, "."); isColumn && now[path] != "" && (nested || old[path] != "") { // a node has widened it
 			e.Retyped = appendNew(e.Retyped, name, top)
@@ -288,8 +290,4 @@ func (k *Sink) switchesTable() bool {
 }
 
 // relaid reports whether an option of the destination's layout was edited.
-func (k *Sink) relaid() bool {
-	return slices.ContainsFunc(k.Written, func(old Settings) bool {
-		return slices.ContainsFunc(layoutKeys, func(key string) bool { return old[key] != k.Settings[key] })
-	})
-}
+func (k *Sink) relaid() bool { return k.edited(k.isLayout) }

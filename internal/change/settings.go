@@ -23,31 +23,24 @@ const (
 	Unnest = "unnest" // "true" if its rows have an index
 )
 
-var (
-	// layoutKeys apply to a whole destination, which cannot have rows of two of their values.
-	layoutKeys = []string{From, Unnest, "rows", "format", "value_as", "keep", keyKey, "key_from", partitionByKey, overridesKey}
-	// rowKeys are the other options of sinks that change rows.
-	rowKeys = []string{"deletes", "nul"}
-)
-
 // SettingsOf reads the options of a sink, and the section decode, which is nil if the sink stores bytes.
 func SettingsOf(sink, decode any) Settings {
 	s := Settings{}
-	s.add("", reflect.ValueOf(sink), "", func(key string) bool { return slices.Contains(layoutKeys, key) || slices.Contains(rowKeys, key) })
-	s.add("decode", reflect.ValueOf(decode), "", func(key string) bool {
-		reach := ReachOf(OfDecode, key)
-		return reach == Planned || reach == Unclassified // which is a key below another
+	s.add("", reflect.ValueOf(sink), "", OfSink.class(), func(c config.Class) bool { return c.Setting != config.NoSetting })
+	s.add("decode", reflect.ValueOf(decode), "", OfDecode.class(), func(c config.Class) bool {
+		return c.Reach == config.Planned || c.Reach == config.Unclassified // the latter are decode.value and decode.key
 	})
 	return s
 }
 
-func (s Settings) add(path string, v reflect.Value, byDefault string, wanted func(key string) bool) {
+// add adds the value of a key, unless it is the default. Of the keys below it, add takes those whose class is wanted.
+func (s Settings) add(path string, v reflect.Value, byDefault string, class config.Class, wanted func(config.Class) bool) {
 	switch v = reflect.Indirect(v); {
 	case !v.IsValid(), v.Kind() == reflect.Slice && v.Len() == 0:
 	case v.Kind() == reflect.Struct:
 		for field, value := range v.Fields() {
-			if key := field.Tag.Get("yaml"); key != "" && wanted(key) {
-				s.add(strings.TrimPrefix(path+"."+key, "."), value, field.Tag.Get("default"), wanted)
+			if key := field.Tag.Get("yaml"); key != "" && wanted(class.Field(field)) {
+				s.add(strings.TrimPrefix(path+"."+key, "."), value, field.Tag.Get("default"), class.Field(field), wanted)
 			}
 		}
 	case v.Type() == reflect.TypeFor[config.Secret]():
@@ -55,11 +48,11 @@ func (s Settings) add(path string, v reflect.Value, byDefault string, wanted fun
 		s[path] = v.Interface().(override.Rules).String()
 	case v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Struct:
 		for i := range v.Len() {
-			s.add(fmt.Sprint(path, ".", i), v.Index(i), "", wanted)
+			s.add(fmt.Sprint(path, ".", i), v.Index(i), "", class, wanted)
 		}
 	case v.Kind() == reflect.Map:
 		for key, value := range v.Seq2() {
-			s.add(path+"."+key.String(), value, "", wanted)
+			s.add(path+"."+key.String(), value, "", class, wanted)
 		}
 	default:
 		if text := fmt.Sprint(v); text != byDefault && text != "" {
@@ -108,12 +101,17 @@ func (k *Sink) InEffect(earlier Settings, columns []Column) Settings {
 	}
 	out := maps.Clone(s)
 	for _, path := range s.Differences(earlier) {
-		if slices.Contains(layoutKeys, path) || slices.ContainsFunc(columns, func(c Column) bool { return c.waits() && c.declaredAt(path) }) {
+		if k.isLayout(path) || slices.ContainsFunc(columns, func(c Column) bool { return c.waits() && c.declaredAt(path) }) {
 			out[path] = earlier[path]
 		}
 	}
 	maps.DeleteFunc(out, func(_, value string) bool { return value == "" })
 	return out
+}
+
+// isLayout reports whether a setting applies to the whole destination, which cannot have rows of two of its values.
+func (k *Sink) isLayout(path string) bool {
+	return path == From || path == Unnest || k.Keys.ClassAt(path).Setting == config.LayoutSetting
 }
 
 const queryEdited = "the query, or a function or lookup that it uses, has changed"

@@ -32,6 +32,14 @@ func newFile(f Format, e expander) *File {
 	return &File{expander: e, format: f, at: map[string]position{}, bad: map[string]bool{}, hidden: map[string]bool{}, emptied: map[string]bool{}}
 }
 
+// OptionTypes returns the types of the options of all kinds of a choice.
+func (d *File) OptionTypes(choice string) (types []reflect.Type) {
+	for _, k := range d.format.Kinds[choice] {
+		types = append(types, reflect.TypeOf(k.New()))
+	}
+	return types
+}
+
 // Given reports whether the file has the key.
 func (d *File) Given(path string) bool {
 	_, ok := d.at[path]

@@ -19,9 +19,12 @@
 //	example   the value in the annotated example; a leading # comments the line out
 //	secret    the value is never printed
 //	empty     of a secret: whether a reference may leave it empty; see secrets.go
+//	login     the key makes a connector log in: true, user or url; see secrets.go
 //	formerly  a deprecated name of the key, which is accepted with a warning
 //	choice    of an embedded Choice: which of the format's kinds it accepts
 //	optional  of an embedded Choice: the mapping may have no kind
+//
+// Further tags say what an edit of the key means, and whether nodes must agree on it. [Class] lists them.
 //
 // Values with a special syntax have their own types: Size, Duration, Location, Address, Secret.
 // Each type decodes itself (UnmarshalText), encodes itself (String, which decodes to the same
@@ -104,6 +107,10 @@ type field struct {
 	pattern  *regexp.Regexp
 	secret   bool
 	empty    string // the tag
+	login    login
+
+	declared  declaration
+	omittable bool // see omitted
 
 	fields []*field // of a struct: its keys
 	choice *choice  // of a struct: the kinds, of which one is given
@@ -195,15 +202,34 @@ func fieldsOf(t reflect.Type) func(func(reflect.StructField) bool) {
 
 func kindsOf(what string, all map[string][]Kind) (kinds []kind) {
 	for _, k := range all[what] {
-		spec := structure(reflect.TypeOf(k.New()).Elem(), all)
-		spec.name, spec.doc = k.Name, k.Doc
-		kinds = append(kinds, kind{k.Name, k.Doc, k.New, spec})
+		kinds = append(kinds, kind{k.Name, k.Doc, k.New, k.spec(what, all)})
 	}
 	if len(kinds) == 0 {
 		panic("config: no kinds of " + what)
 	}
 	return kinds
 }
+
+// spec returns the tree of the kind's options.
+func (k Kind) spec(choice string, all map[string][]Kind) *field {
+	spec := structure(reflect.TypeOf(k.New()).Elem(), all)
+	spec.name = k.Name
+	spec.doc = k.Doc
+	spec.fields = slices.Clone(spec.fields)
+	for i, f := range spec.fields {
+		if !OptionsOf(choice).classifiesByName(f.declared) {
+			continue
+		}
+		if f.declared.PerNode != SameOnAllNodes || f.declared.Reload != ReloadReopens || f.login != noLogin {
+			panic("config: the option " + f.name + " of " + k.Name + " needs the tag reach, or else its tags pernode, reload and login would be ignored")
+		}
+		spec.fields[i] = f.withLoginsByName()
+	}
+	return spec
+}
+
+// MustFit panics if the kind's options have a type or a tag that a choice does not support.
+func (k Kind) MustFit(choice string) { k.spec(choice, nil).schema() }
 
 func option(sf reflect.StructField, name string, kinds map[string][]Kind) *field {
 	t := sf.Type
@@ -222,6 +248,9 @@ func option(sf reflect.StructField, name string, kinds map[string][]Kind) *field
 	if e := tag.Get("enum"); e != "" {
 		f.enum = strings.Split(e, "|")
 	}
+	f.login = tagValue(sf, "login", loginValues)
+	f.declared = declarationOf(sf)
+	f.omittable = f.auto != "" && sf.Type.Kind() == reflect.Pointer
 	f.limit(tag)
 	return f
 }
@@ -239,8 +268,7 @@ func (f *field) in(parent reflect.Value) reflect.Value {
 // omitted reports whether the option is a list that the file leaves out, and whose default depends on other keys. It must
 // be declared as a pointer, which stays nil, so that it differs from an empty list.
 func (f *field) omitted(parent reflect.Value) bool {
-	v := parent.FieldByIndex(f.index)
-	return f.auto != "" && v.Kind() == reflect.Pointer && v.IsNil()
+	return f.omittable && parent.FieldByIndex(f.index).IsNil()
 }
 
 // place is in for writing.
@@ -321,7 +349,7 @@ func typed(t reflect.Type, kinds map[string][]Kind) *field {
 }
 
 // credential reports whether the option is a secret or the user name that goes with one.
-func (f *field) credential() bool { return f.secret || f.name == "user" || f.name == "username" }
+func (f *field) credential() bool { return f.secret || f.login == userLogin }
 
 // keys returns the keys that a mapping may have.
 func (f *field) keys() (names []string) {

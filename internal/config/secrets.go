@@ -15,8 +15,21 @@ const (
 	emptyRefused = "refused" // twgd checks others against the secret
 )
 
-// logins are the keys that make a connector log in, whether or not its token or password is empty.
-var logins = []string{"user", "username", "password", "token", "token_file", "oauth2", "sigv4"}
+// login says whether a key makes a connector log in, whether or not the token or password beside it is empty.
+type login int
+
+const (
+	noLogin    login = iota
+	userLogin        // a user name, which is needed only where the secret that goes with it is
+	urlLogin         // a URL, which logs in if it has a user
+	otherLogin       // a password, a token, or the section of a method
+)
+
+// loginValues are those of the tag login.
+var loginValues = map[string]login{"user": userLogin, "url": urlLogin, "true": otherLogin}
+
+// isLogin reports whether any value of the key makes a connector log in.
+func (f *field) isLogin() bool { return f.login == userLogin || f.login == otherLogin }
 
 // emptiedBy reports whether references in a scalar have left the secret f empty, without saying that
 // this is intended.
@@ -35,7 +48,7 @@ func (f *field) emptiedBy(written, value string) bool {
 func (d *File) checkEmptied(f *field, v reflect.Value, path string) {
 	for _, c := range f.fields {
 		key := join(path, c.name)
-		if !d.emptied[key] || c.empty != emptyRefused && slices.Contains(logins, c.name) && f.logsInWithout(c, v) {
+		if !d.emptied[key] || c.empty != emptyRefused && c.isLogin() && f.logsInWithout(c, v) {
 			continue
 		}
 		d.Problem(key, Problem{Text: "the reference gives an empty secret; fill the file or variable" + c.orRemove()})
@@ -53,10 +66,10 @@ func (f *field) orRemove() string {
 // logsInWithout reports whether the mapping v has a login apart from its key secret.
 func (f *field) logsInWithout(secret *field, v reflect.Value) bool {
 	return slices.ContainsFunc(f.fields, func(c *field) bool {
-		if c.name == "url" {
+		if c.login == urlLogin {
 			u, err := url.Parse(c.in(v).String())
 			return err == nil && u.User != nil
 		}
-		return c != secret && slices.Contains(logins, c.name) && !c.in(v).IsZero()
+		return c != secret && c.isLogin() && !c.in(v).IsZero()
 	})
 }

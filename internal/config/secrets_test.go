@@ -8,10 +8,10 @@ import (
 
 func TestReferenceMustNotEmptyASecret(t *testing.T) {
 	type file struct {
-		URL      string `yaml:"url" default:""`
-		User     string `yaml:"user" default:""`
-		Password Secret `yaml:"password" default:"" secret:"true"`
-		Token    string `yaml:"token" default:"" secret:"true"`
+		URL      string `yaml:"url" default:"" login:"url"`
+		User     string `yaml:"user" default:"" login:"user"`
+		Password Secret `yaml:"password" default:"" secret:"true" login:"true"`
+		Token    string `yaml:"token" default:"" secret:"true" login:"true"`
 		Login    string `yaml:"login" default:"" secret:"true"`
 		Checked  Secret `yaml:"checked" default:"" secret:"true" empty:"refused"`
 		Previous Secret `yaml:"previous" default:"" secret:"true" empty:"allowed"`

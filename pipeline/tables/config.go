@@ -24,7 +24,7 @@ type Config struct {
 	Expect map[string]string `yaml:"expect" example:"#{positive: amount > 0}" doc:"Conditions on the table's columns, by rule name. A record with a row for which one is false or null is rejected with reason dq."`
 	Warn   map[string]string `yaml:"warn" example:"#{has_email: email is not null}" doc:"Conditions like those of expect, which only count the records that break them. These records keep their rows."`
 
-	Outcomes string `yaml:"outcomes" default:"" example:"#clean" doc:"Another table with rules. Instead of a query's rows, this table has a row for each record and rule that it breaks, with the columns rule and action."`
+	Outcomes string `yaml:"outcomes" since:"0.6.0" default:"" example:"#clean" doc:"Another table with rules. Instead of a query's rows, this table has a row for each record and rule that it breaks, with the columns rule and action."`
 }
 
 // Definitions are the tables, functions and lookups of a stream.

@@ -29,11 +29,11 @@ type FunctionConfig struct {
 	Name    string        `yaml:"name" required:"set the function name" pattern:"^[a-z_][a-z0-9_]{0,62}$" form:"up to 63 of a-z, 0-9 and _, not starting with a digit" example:"mask" doc:"Name in queries."`
 	Takes   []string      `yaml:"takes" required:"list the SQL types of the arguments" example:"[text]" doc:"SQL types of the arguments. The result is null if an argument is."`
 	Returns string        `yaml:"returns" required:"set the SQL type of the result" example:"text" doc:"SQL type of the result. A sidecar may also return a list, such as real[], or a struct, such as struct(tier text, score real)."`
-	Wasm    string        `yaml:"wasm" default:"" example:"mask.wasm" doc:"File of a WebAssembly module, which may import only WASI. It is read when the stream starts."`
+	Wasm    string        `yaml:"wasm" pernode:"true" default:"" example:"mask.wasm" doc:"File of a WebAssembly module, which may import only WASI. It is read when the stream starts."`
 	Export  string        `yaml:"export" auto:"the function's name" example:"#mask_email" doc:"Name of the function in the module, or its descriptor path at the sidecar."`
 	Fuel    int64         `yaml:"fuel" default:"50000000" min:"1000" max:"100000000000" doc:"WebAssembly instructions that one row may take. A row that needs more rejects its record."`
 	Memory  config.Size   `yaml:"memory" default:"16MiB" min:"256KiB" max:"256MiB" doc:"Memory of the WebAssembly module for one row, including its arguments."`
-	Flight  SidecarConfig `yaml:"flight" doc:"Arrow Flight sidecar that computes the function, as an alternative to wasm."`
+	Flight  SidecarConfig `yaml:"flight" pernode:"true" doc:"Arrow Flight sidecar that computes the function, as an alternative to wasm."`
 }
 
 // remote reports whether a sidecar computes the function.

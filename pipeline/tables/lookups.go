@@ -22,7 +22,7 @@ import (
 // LookupConfig is a small reference file that a stream's queries can join.
 type LookupConfig struct {
 	Name    string            `yaml:"name" required:"set the lookup name" pattern:"^[a-z_][a-z0-9_]{0,62}$" form:"up to 63 of a-z, 0-9 and _, not starting with a digit" example:"countries" doc:"Name in queries, after join."`
-	File    string            `yaml:"file" required:"set the path of the file" example:"countries.csv" doc:"CSV, Parquet or JSON Lines file of up to 16 MiB. It is read at a start or a reload, and its rows are stored with the plan."`
+	File    string            `yaml:"file" pernode:"true" required:"set the path of the file" example:"countries.csv" doc:"CSV, Parquet or JSON Lines file of up to 16 MiB. It is read at a start or a reload, and its rows are stored with the plan."`
 	Key     []string          `yaml:"key" required:"list the columns that identify a row" example:"[code]" doc:"Columns that identify a row. A join compares each of them with a value of the record."`
 	Columns map[string]string `yaml:"columns" example:"#{code: text}" doc:"Types of columns, as in decode.value.columns. The others get the types that their values or the file suggest."`
 

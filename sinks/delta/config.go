@@ -25,34 +25,34 @@ import (
 
 // Config is the section delta of a stream's configuration. Package config explains the tags.
 type Config struct {
-	To               config.Location  `yaml:"to" required:"set the location of the table" example:"file:///data/orders" doc:"Folder of the table, in a directory or bucket. {topic} stands for the topic's name, and gives each topic its own table."`
-	RenameTopic      *topicname.Rules `yaml:"rename_topic" example:"#" doc:"Rules that change what {topic} stands for, applied in order."`
-	Shared           bool             `yaml:"shared" default:"false" doc:"Set to true if all nodes mount the same directory. Required for a directory in a multi-node cluster."`
-	Create           bool             `yaml:"create" default:"true" doc:"Create the table if it is missing, and add columns. If false, the sink blocks until the table fits."`
-	Rows             string           `yaml:"rows" auto:"typed if the stream decodes its values, otherwise bytes" enum:"bytes|typed" example:"#typed" doc:"Row format: bytes stores the value in __kafka_value; typed stores each field in its own column."`
-	Keep             string           `yaml:"keep" default:"all" enum:"all|latest" doc:"all appends a row for each record. latest keeps one row per key: a later record replaces it, and a delete removes it. It needs typed rows, and readers that support deletion vectors."`
-	Key              []string         `yaml:"key" default:"" example:"#[id]" doc:"Columns that identify a row with keep: latest. Default: the key that the table already has; for a new table, all fields of decode.key, or else the bytes of the key."`
-	KeyFrom          string           `yaml:"key_from" default:"key" enum:"key|value" doc:"Whether the key columns are filled from the record's key or from its value. value requires key, and either unwrap: debezium or deletes: ignore."`
-	Deletes          string           `yaml:"deletes" default:"apply" enum:"apply|ignore" doc:"Whether tombstones and Debezium's deletes remove the row with keep: latest."`
-	AllowMerges      bool             `yaml:"allow_merges" default:"false" example:"#true" doc:"With keep: latest, records with different keys or topics are meant to replace each other's rows, and times in a key may be cut to microseconds. Otherwise the sink counts such rows and warns, or blocks the topic if it can tell in advance."`
-	Metadata         string           `yaml:"metadata" default:"source" enum:"all|key|offset|source" example:"#source" doc:"Metadata columns of typed rows. source: those that identify a row, and the key, headers, timestamp and tombstone flag if the source has them; an existing destination keeps its columns. key: only _twg_record_id, __kafka_topic, __kafka_partition, __kafka_offset and __kafka_tombstone. offset: as key, without _twg_record_id, and with __kafka_tombstone only if a row can be a delete."`
-	MetadataPosition string           `yaml:"metadata_position" default:"last" enum:"first|last" example:"#last" doc:"Whether the metadata columns of typed rows come before or after the fields, in a new destination."`
-	PartitionBy      []string         `yaml:"partition_by" default:"" example:"#[day]" doc:"Partitioning of a table that the sink creates: columns, and year, month, day or hour of the record's timestamp or of a column, as in day(created). An existing table keeps its own until twgd apply."`
-	Overrides        override.Rules   `yaml:"overrides" example:"#" doc:"With a table per topic, gives the tables that match a pattern their own partition_by or key. The first match applies."`
-	Retain           config.Duration  `yaml:"retain" default:"0s" example:"#90d" doc:"Retention period for rows; 0s keeps them forever. A row is deleted once its record and all earlier records of its partition are older than this. If the sink has rows, a new or shorter period takes effect only after twgd apply --allow-loss."`
-	Roll             RollConfig       `yaml:"roll" doc:"Commit thresholds. A version is committed when any of them is reached."`
-	Compression      string           `yaml:"compression" default:"zstd" enum:"zstd|snappy|none" doc:"Compression codec of the data files."`
-	Compact          bool             `yaml:"compact" default:"true" doc:"Merge the small data files that twgd has written."`
-	Vacuum           config.Duration  `yaml:"vacuum" default:"7d" doc:"How long twgd's files are kept after they have left the table. A new table gets this retention; a longer retention of an existing table takes precedence. Log entries are deleted after the table's delta.logRetentionDuration. 0s deletes neither."`
+	To               config.Location  `yaml:"to" reach:"planned" pernode:"query" reload:"refused" required:"set the location of the table" example:"file:///data/orders" doc:"Folder of the table, in a directory or bucket. {topic} stands for the topic's name, and gives each topic its own table."`
+	RenameTopic      *topicname.Rules `yaml:"rename_topic" reach:"new_records" example:"#" doc:"Rules that change what {topic} stands for, applied in order."`
+	Shared           bool             `yaml:"shared" reach:"none" default:"false" doc:"Set to true if all nodes mount the same directory. Required for a directory in a multi-node cluster."`
+	Create           bool             `yaml:"create" reach:"none" default:"true" doc:"Create the table if it is missing, and add columns. If false, the sink blocks until the table fits."`
+	Rows             string           `yaml:"rows" reach:"planned" setting:"layout" reload:"refused" auto:"typed if the stream decodes its values, otherwise bytes" enum:"bytes|typed" example:"#typed" doc:"Row format: bytes stores the value in __kafka_value; typed stores each field in its own column."`
+	Keep             string           `yaml:"keep" reach:"planned" setting:"layout" default:"all" enum:"all|latest" doc:"all appends a row for each record. latest keeps one row per key: a later record replaces it, and a delete removes it. It needs typed rows, and readers that support deletion vectors."`
+	Key              []string         `yaml:"key" reach:"planned" setting:"layout" default:"" example:"#[id]" doc:"Columns that identify a row with keep: latest. Default: the key that the table already has; for a new table, all fields of decode.key, or else the bytes of the key."`
+	KeyFrom          string           `yaml:"key_from" reach:"planned" setting:"layout" default:"key" enum:"key|value" doc:"Whether the key columns are filled from the record's key or from its value. value requires key, and either unwrap: debezium or deletes: ignore."`
+	Deletes          string           `yaml:"deletes" reach:"planned" setting:"row" default:"apply" enum:"apply|ignore" doc:"Whether tombstones and Debezium's deletes remove the row with keep: latest."`
+	AllowMerges      bool             `yaml:"allow_merges" reach:"new_records" default:"false" example:"#true" doc:"With keep: latest, records with different keys or topics are meant to replace each other's rows, and times in a key may be cut to microseconds. Otherwise the sink counts such rows and warns, or blocks the topic if it can tell in advance."`
+	Metadata         string           `yaml:"metadata" reach:"new_rows" default:"source" enum:"all|key|offset|source" example:"#source" doc:"Metadata columns of typed rows. source: those that identify a row, and the key, headers, timestamp and tombstone flag if the source has them; an existing destination keeps its columns. key: only _twg_record_id, __kafka_topic, __kafka_partition, __kafka_offset and __kafka_tombstone. offset: as key, without _twg_record_id, and with __kafka_tombstone only if a row can be a delete."`
+	MetadataPosition string           `yaml:"metadata_position" reach:"new_rows" default:"last" enum:"first|last" example:"#last" doc:"Whether the metadata columns of typed rows come before or after the fields, in a new destination."`
+	PartitionBy      []string         `yaml:"partition_by" reach:"planned" setting:"layout" default:"" example:"#[day]" doc:"Partitioning of a table that the sink creates: columns, and year, month, day or hour of the record's timestamp or of a column, as in day(created). An existing table keeps its own until twgd apply."`
+	Overrides        override.Rules   `yaml:"overrides" reach:"planned" setting:"layout" since:"0.6.0" example:"#" doc:"With a table per topic, gives the tables that match a pattern their own partition_by or key. The first match applies."`
+	Retain           config.Duration  `yaml:"retain" reach:"new_records" since:"0.6.0" default:"0s" example:"#90d" doc:"Retention period for rows; 0s keeps them forever. A row is deleted once its record and all earlier records of its partition are older than this. If the sink has rows, a new or shorter period takes effect only after twgd apply --allow-loss."`
+	Roll             RollConfig       `yaml:"roll" reach:"none" pernode:"true" doc:"Commit thresholds. A version is committed when any of them is reached."`
+	Compression      string           `yaml:"compression" reach:"none" default:"zstd" enum:"zstd|snappy|none" doc:"Compression codec of the data files."`
+	Compact          bool             `yaml:"compact" reach:"none" default:"true" doc:"Merge the small data files that twgd has written."`
+	Vacuum           config.Duration  `yaml:"vacuum" reach:"none" default:"7d" doc:"How long twgd's files are kept after they have left the table. A new table gets this retention; a longer retention of an existing table takes precedence. Log entries are deleted after the table's delta.logRetentionDuration. 0s deletes neither."`
 
 	stream metacol.Stream
 }
 
 // RollConfig says when a version is committed.
 type RollConfig struct {
-	Bytes config.Size     `yaml:"bytes" default:"128MiB" min:"64KiB" max:"4GiB" doc:"Size of the data files."`
-	Rows  int             `yaml:"rows" default:"5000000" min:"1" max:"20000000" doc:"Number of rows."`
-	Age   config.Duration `yaml:"age" default:"1m" min:"1s" max:"1d" doc:"Time since the first record."`
+	Bytes config.Size     `yaml:"bytes" reload:"live" default:"128MiB" min:"64KiB" max:"4GiB" doc:"Size of the data files."`
+	Rows  int             `yaml:"rows" reload:"live" default:"5000000" min:"1" max:"20000000" doc:"Number of rows."`
+	Age   config.Duration `yaml:"age" reload:"live" default:"1m" min:"1s" max:"1d" doc:"Time since the first record."`
 }
 
 var (

@@ -22,16 +22,16 @@ import (
 
 // Config is the section files of a sink's configuration. Package config explains the tags.
 type Config struct {
-	To               config.Location `yaml:"to" required:"set the location of the files" example:"file:///data/out" doc:"Destination directory or bucket. Files are stored in a folder per stream, topic and partition."`
-	Format           string          `yaml:"format" required:"set it to arrow, avro or ndjson" enum:"arrow|avro|ndjson" example:"arrow" doc:"File format: the Arrow IPC file format, Avro object container files, or one JSON object per line. After an edit, twgd apply converts the files."`
-	Shared           bool            `yaml:"shared" default:"false" doc:"Set to true if all nodes mount the same directory. Required for a directory in a multi-node cluster."`
-	Roll             RollConfig      `yaml:"roll" doc:"A file is closed when it reaches any of these limits."`
-	Compression      string          `yaml:"compression" default:"" enum:"|none|zstd|lz4|deflate|snappy|gzip" doc:"Compression codec. arrow: none (default), zstd or lz4. avro: deflate (default), snappy, zstd or none. ndjson: none (default), gzip or zstd; after an edit of that, twgd apply converts the files."`
-	Rows             string          `yaml:"rows" default:"bytes" enum:"bytes|typed" doc:"Row format. bytes stores each value unchanged in one column; typed decodes it and writes a column per field. The default is typed if the stream decodes its values, and with from."`
-	Retain           config.Duration `yaml:"retain" default:"0s" example:"#365d" doc:"Retention period for files; 0s keeps them forever. Only files written by twgd are deleted."`
-	Metadata         string          `yaml:"metadata" default:"all" enum:"all|key|offset|source" doc:"Metadata columns of typed rows, as for parquet. The default in version 2 is source."`
-	MetadataPosition string          `yaml:"metadata_position" default:"first" enum:"first|last" doc:"Whether the metadata columns of typed rows come before or after the fields, in a new destination. The default in version 2 is last."`
-	PartitionBy      string          `yaml:"partition_by" default:"none" enum:"none|day|hour" doc:"Store files in dt=YYYY-MM-DD and hour=HH folders, by record timestamp in UTC. After an edit, twgd apply converts the files."`
+	To               config.Location `yaml:"to" reach:"planned" pernode:"query" reload:"refused" required:"set the location of the files" example:"file:///data/out" doc:"Destination directory or bucket. Files are stored in a folder per stream, topic and partition."`
+	Format           string          `yaml:"format" reach:"planned" setting:"layout" required:"set it to arrow, avro or ndjson" enum:"arrow|avro|ndjson" example:"arrow" doc:"File format: the Arrow IPC file format, Avro object container files, or one JSON object per line. After an edit, twgd apply converts the files."`
+	Shared           bool            `yaml:"shared" reach:"none" default:"false" doc:"Set to true if all nodes mount the same directory. Required for a directory in a multi-node cluster."`
+	Roll             RollConfig      `yaml:"roll" reach:"none" pernode:"true" doc:"A file is closed when it reaches any of these limits."`
+	Compression      string          `yaml:"compression" reach:"none" default:"" enum:"|none|zstd|lz4|deflate|snappy|gzip" doc:"Compression codec. arrow: none (default), zstd or lz4. avro: deflate (default), snappy, zstd or none. ndjson: none (default), gzip or zstd; after an edit of that, twgd apply converts the files."`
+	Rows             string          `yaml:"rows" reach:"planned" setting:"layout" reload:"refused" default:"bytes" enum:"bytes|typed" doc:"Row format. bytes stores each value unchanged in one column; typed decodes it and writes a column per field. The default is typed if the stream decodes its values, and with from."`
+	Retain           config.Duration `yaml:"retain" reach:"new_records" default:"0s" example:"#365d" doc:"Retention period for files; 0s keeps them forever. Only files written by twgd are deleted."`
+	Metadata         string          `yaml:"metadata" reach:"new_rows" default:"all" enum:"all|key|offset|source" doc:"Metadata columns of typed rows, as for parquet. The default in version 2 is source."`
+	MetadataPosition string          `yaml:"metadata_position" reach:"new_rows" default:"first" enum:"first|last" doc:"Whether the metadata columns of typed rows come before or after the fields, in a new destination. The default in version 2 is last."`
+	PartitionBy      string          `yaml:"partition_by" reach:"planned" setting:"layout" default:"none" enum:"none|day|hour" doc:"Store files in dt=YYYY-MM-DD and hour=HH folders, by record timestamp in UTC. After an edit, twgd apply converts the files."`
 
 	volatile bool
 	stream   metacol.Stream

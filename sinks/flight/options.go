@@ -19,18 +19,18 @@ import (
 
 // Config is the section flight of a sink's configuration. Package config explains the tags.
 type Config struct {
-	To               string               `yaml:"to" required:"set the address of the Flight server" example:"grpc://localhost:8815" doc:"Server address, as grpc://host:port or grpc+tls://host:port."`
-	Path             string               `yaml:"path" auto:"the stream's name" example:"orders" doc:"Path descriptor. Slashes separate its elements; write a literal slash as %2F. {topic} is replaced with the record's topic."`
-	RenameTopic      *topicname.Rules     `yaml:"rename_topic" example:"#" doc:"Rules that change what {topic} stands for, applied in order."`
-	Command          string               `yaml:"command" default:"" doc:"Command descriptor, as an alternative to path."`
-	Token            config.Secret        `yaml:"token" default:"" secret:"true" pattern:"^[ -~]*$" form:"printable ASCII" example:"#${file:/run/secrets/flight}" doc:"Bearer token that is sent with each call."`
-	TLS              TLSConfig            `yaml:"tls" doc:"Encryption for grpc+tls:// addresses."`
-	Confirm          string               `yaml:"confirm" default:"call" enum:"call|batch" doc:"What acknowledges rows. call: the successful end of their DoPut call. batch: also one PutResult for each record batch."`
-	Rows             string               `yaml:"rows" auto:"typed if the stream decodes, otherwise bytes" enum:"bytes|typed" example:"#typed" doc:"Row format: bytes sends the value in __kafka_value; typed sends a column per field."`
-	Metadata         string               `yaml:"metadata" default:"all" enum:"all|key|source" doc:"Metadata columns of typed rows. source: those that identify a row, and the key, headers, timestamp and tombstone flag if the source has them; an existing destination keeps its columns. key: only _twg_record_id, __kafka_topic, __kafka_partition, __kafka_offset and __kafka_tombstone. The default in version 2 is source."`
-	MetadataPosition string               `yaml:"metadata_position" default:"first" enum:"first|last" doc:"Whether the metadata columns of typed rows come before or after the fields, in a new destination. The default in version 2 is last."`
-	MaxMessage       config.Size          `yaml:"max_message" default:"16MiB" min:"64KiB" max:"1GiB" doc:"Largest gRPC message that the server accepts. A row that needs a larger one is quarantined."`
-	Batch            arrowput.BatchConfig `yaml:"batch" doc:"A DoPut call is made when any of these limits is reached."`
+	To               string               `yaml:"to" reach:"planned" pernode:"query" reload:"refused" required:"set the address of the Flight server" example:"grpc://localhost:8815" doc:"Server address, as grpc://host:port or grpc+tls://host:port."`
+	Path             string               `yaml:"path" reach:"new_records" auto:"the stream's name" example:"orders" doc:"Path descriptor. Slashes separate its elements; write a literal slash as %2F. {topic} is replaced with the record's topic."`
+	RenameTopic      *topicname.Rules     `yaml:"rename_topic" reach:"new_records" example:"#" doc:"Rules that change what {topic} stands for, applied in order."`
+	Command          string               `yaml:"command" reach:"new_records" opaque:"true" default:"" doc:"Command descriptor, as an alternative to path."`
+	Token            config.Secret        `yaml:"token" reach:"none" pernode:"true" login:"true" default:"" secret:"true" pattern:"^[ -~]*$" form:"printable ASCII" example:"#${file:/run/secrets/flight}" doc:"Bearer token that is sent with each call."`
+	TLS              TLSConfig            `yaml:"tls" reach:"none" pernode:"true" doc:"Encryption for grpc+tls:// addresses."`
+	Confirm          string               `yaml:"confirm" reach:"none" default:"call" enum:"call|batch" doc:"What acknowledges rows. call: the successful end of their DoPut call. batch: also one PutResult for each record batch."`
+	Rows             string               `yaml:"rows" reach:"planned" setting:"layout" reload:"refused" auto:"typed if the stream decodes, otherwise bytes" enum:"bytes|typed" example:"#typed" doc:"Row format: bytes sends the value in __kafka_value; typed sends a column per field."`
+	Metadata         string               `yaml:"metadata" reach:"new_rows" default:"all" enum:"all|key|source" doc:"Metadata columns of typed rows. source: those that identify a row, and the key, headers, timestamp and tombstone flag if the source has them; an existing destination keeps its columns. key: only _twg_record_id, __kafka_topic, __kafka_partition, __kafka_offset and __kafka_tombstone. The default in version 2 is source."`
+	MetadataPosition string               `yaml:"metadata_position" reach:"new_rows" default:"first" enum:"first|last" doc:"Whether the metadata columns of typed rows come before or after the fields, in a new destination. The default in version 2 is last."`
+	MaxMessage       config.Size          `yaml:"max_message" reach:"none" default:"16MiB" min:"64KiB" max:"1GiB" doc:"Largest gRPC message that the server accepts. A row that needs a larger one is quarantined."`
+	Batch            arrowput.BatchConfig `yaml:"batch" reach:"none" pernode:"true" doc:"A DoPut call is made when any of these limits is reached."`
 
 	stream metacol.Stream
 }

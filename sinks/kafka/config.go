@@ -16,28 +16,28 @@ import (
 
 // Config is the section kafka of a sink. Package config explains the tags.
 type Config struct {
-	Brokers        []config.Address `yaml:"brokers" required:"list at least one bootstrap broker" example:"[localhost:9092]" doc:"Bootstrap brokers."`
-	Topic          string           `yaml:"topic" required:"set the topic to write to" example:"copy" doc:"Topic to write to. {topic} stands for the topic that a record was read from."`
-	RenameTopic    *topicname.Rules `yaml:"rename_topic" example:"#" doc:"Rules that change what {topic} stands for, applied in order."`
-	Create         bool             `yaml:"create" default:"true" doc:"Create a missing topic."`
-	TopicSettings  string           `yaml:"topic_settings" default:"broker" enum:"broker|source" doc:"Settings of a created topic: the brokers' defaults, or the partition count, cleanup policy, retention and max.message.bytes of the Kafka topic that it copies."`
-	Partitioner    string           `yaml:"partitioner" default:"source" enum:"source|key|auto" doc:"source uses the source partition's number, modulo the topic's partitions. key hashes the key like the Java producer, and treats records without a key like source. auto is source for records from Kafka, and key for others. With key_column, auto and the default are key."`
-	Metadata       string           `yaml:"metadata" default:"all" enum:"all|key" doc:"all forwards each record's key and headers. key sends neither, and keeps only the headers of record_id_header, as other sinks keep only the columns that identify a row."`
-	RecordIDHeader bool             `yaml:"record_id_header" default:"true" doc:"Append the header _twg_record_id, by which consumers can recognize repeats."`
-	Compression    string           `yaml:"compression" default:"snappy" enum:"none|gzip|snappy|lz4|zstd" doc:"Codec of record batches (compression.type)."`
-	MaxRequest     config.Size      `yaml:"max_request" default:"4MiB" min:"1KiB" max:"64MiB" doc:"Maximum bytes of records per produce request (max.request.size). A larger record is sent alone."`
-	Batch          BatchConfig      `yaml:"batch" doc:"Send thresholds; the first one reached applies."`
-	TLS            TLSConfig        `yaml:"tls" doc:"Encryption."`
-	SASL           SASLConfig       `yaml:"sasl" doc:"Authentication."`
+	Brokers        []config.Address `yaml:"brokers" reach:"none" pernode:"true" required:"list at least one bootstrap broker" example:"[localhost:9092]" doc:"Bootstrap brokers."`
+	Topic          string           `yaml:"topic" reach:"new_records" required:"set the topic to write to" example:"copy" doc:"Topic to write to. {topic} stands for the topic that a record was read from."`
+	RenameTopic    *topicname.Rules `yaml:"rename_topic" reach:"new_records" example:"#" doc:"Rules that change what {topic} stands for, applied in order."`
+	Create         bool             `yaml:"create" reach:"none" default:"true" doc:"Create a missing topic."`
+	TopicSettings  string           `yaml:"topic_settings" reach:"none" default:"broker" enum:"broker|source" doc:"Settings of a created topic: the brokers' defaults, or the partition count, cleanup policy, retention and max.message.bytes of the Kafka topic that it copies."`
+	Partitioner    string           `yaml:"partitioner" reach:"new_records" default:"source" enum:"source|key|auto" doc:"source uses the source partition's number, modulo the topic's partitions. key hashes the key like the Java producer, and treats records without a key like source. auto is source for records from Kafka, and key for others. With key_column, auto and the default are key."`
+	Metadata       string           `yaml:"metadata" reach:"new_rows" default:"all" enum:"all|key" doc:"all forwards each record's key and headers. key sends neither, and keeps only the headers of record_id_header, as other sinks keep only the columns that identify a row."`
+	RecordIDHeader bool             `yaml:"record_id_header" reach:"new_rows" default:"true" doc:"Append the header _twg_record_id, by which consumers can recognize repeats."`
+	Compression    string           `yaml:"compression" reach:"none" default:"snappy" enum:"none|gzip|snappy|lz4|zstd" doc:"Codec of record batches (compression.type)."`
+	MaxRequest     config.Size      `yaml:"max_request" reach:"none" default:"4MiB" min:"1KiB" max:"64MiB" doc:"Maximum bytes of records per produce request (max.request.size). A larger record is sent alone."`
+	Batch          BatchConfig      `yaml:"batch" reach:"none" pernode:"true" when:"sink" doc:"Send thresholds; the first one reached applies."`
+	TLS            TLSConfig        `yaml:"tls" reach:"none" pernode:"true" doc:"Encryption."`
+	SASL           SASLConfig       `yaml:"sasl" reach:"none" pernode:"true" doc:"Authentication."`
 
-	Delivery            string `yaml:"delivery" default:"at_least_once" enum:"at_least_once|exactly_once" doc:"exactly_once writes in transactions, so that consumers with isolation.level=read_committed get no repeats."`
-	CoverageTopic       string `yaml:"coverage_topic" default:"_twgd_coverage" doc:"With exactly_once: the compacted topic that stores the sink's position. Sinks can share it."`
-	TransactionalPrefix string `yaml:"transactional_prefix" default:"twgd-" doc:"With exactly_once: the start of the sink's transactional ids, for ACLs."`
+	Delivery            string `yaml:"delivery" reach:"new_records" default:"at_least_once" enum:"at_least_once|exactly_once" doc:"exactly_once writes in transactions, so that consumers with isolation.level=read_committed get no repeats."`
+	CoverageTopic       string `yaml:"coverage_topic" reach:"none" default:"_twgd_coverage" doc:"With exactly_once: the compacted topic that stores the sink's position. Sinks can share it."`
+	TransactionalPrefix string `yaml:"transactional_prefix" reach:"none" default:"twgd-" doc:"With exactly_once: the start of the sink's transactional ids, for ACLs."`
 
-	KeyColumn   string    `yaml:"key_column" default:"" doc:"Column of the row whose value replaces the record's key. It needs from."`
-	TopicColumn string    `yaml:"topic_column" default:"" doc:"Column of the row whose value replaces {column} in topic. A record with a null or invalid value is rejected."`
-	TopicValues *[]string `yaml:"topic_values" doc:"The allowed values of topic_column. A record with another is rejected. If empty, any value is allowed."`
-	MaxTopics   int       `yaml:"max_topics" default:"100" min:"1" max:"10000" doc:"Number of topics that topic_column may give. One more blocks the sink."`
+	KeyColumn   string    `yaml:"key_column" reach:"new_rows" default:"" doc:"Column of the row whose value replaces the record's key. It needs from."`
+	TopicColumn string    `yaml:"topic_column" reach:"new_records" default:"" doc:"Column of the row whose value replaces {column} in topic. A record with a null or invalid value is rejected."`
+	TopicValues *[]string `yaml:"topic_values" reach:"new_records" doc:"The allowed values of topic_column. A record with another is rejected. If empty, any value is allowed."`
+	MaxTopics   int       `yaml:"max_topics" reach:"none" default:"100" min:"1" max:"10000" doc:"Number of topics that topic_column may give. One more blocks the sink."`
 
 	derived  bool    // the sink takes a derived table
 	anyCodec bool    // compression is not set, so an oversized record may be sent with zstd
@@ -46,8 +46,8 @@ type Config struct {
 
 // BatchConfig limits how long records are collected before they are sent.
 type BatchConfig struct {
-	Rows int             `yaml:"rows" default:"50000" min:"1" doc:"Records."`
-	Age  config.Duration `yaml:"age" default:"100ms" min:"1ms" max:"1h" doc:"Time since the first unsent record (linger.ms)."`
+	Rows int             `yaml:"rows" reload:"live" when:"sink" default:"50000" min:"1" doc:"Records."`
+	Age  config.Duration `yaml:"age" reload:"live" when:"sink" default:"100ms" min:"1ms" max:"1h" doc:"Time since the first unsent record (linger.ms)."`
 }
 
 // TLSConfig configures encryption.

@@ -19,17 +19,17 @@ import (
 
 // Config is the section parquet of a stream's configuration. Package config explains the tags.
 type Config struct {
-	To               config.Location `yaml:"to" required:"set the location of the Parquet files" example:"file:///data/lake" doc:"Destination directory or bucket. Files are stored in a folder per stream, topic and partition."`
-	Shared           bool            `yaml:"shared" default:"false" doc:"Set to true if all nodes mount the same directory. Required for a directory in a multi-node cluster."`
-	Roll             RollConfig      `yaml:"roll" doc:"A file is closed when it reaches any of these limits."`
-	Compression      string          `yaml:"compression" default:"zstd" enum:"zstd|snappy|none" doc:"Compression codec."`
-	Rows             string          `yaml:"rows" default:"bytes" enum:"bytes|typed" doc:"Row format. bytes stores each value unchanged in one column; typed decodes it and writes a column per field. With from, the default is typed."`
-	Retain           config.Duration `yaml:"retain" default:"0s" example:"#365d" doc:"Retention period for files; 0s keeps them forever. Only files written by twgd are deleted."`
-	Metadata         string          `yaml:"metadata" default:"all" enum:"all|key|offset|source" doc:"Metadata columns of typed rows. source: those that identify a row, and the key, headers, timestamp and tombstone flag if the source has them; an existing destination keeps its columns. key: only _twg_record_id, __kafka_topic, __kafka_partition, __kafka_offset and __kafka_tombstone. offset: as key, without _twg_record_id, and with __kafka_tombstone only if a row can be a delete. The default in version 2 is source."`
-	MetadataPosition string          `yaml:"metadata_position" default:"first" enum:"first|last" doc:"Whether the metadata columns of typed rows come before or after the fields, in a new destination. The default in version 2 is last."`
-	Types            string          `yaml:"types" default:"auto" enum:"auto|portable|native" doc:"Parquet column types. portable: readable by Spark, and unchanged when a field is widened. native: UUID, TIME, 32-bit numbers and exact decimal precision; not readable by Spark. auto: the types of the existing files, or portable for a new sink."`
-	PartitionBy      string          `yaml:"partition_by" default:"none" enum:"none|day|hour" doc:"Store files in dt=YYYY-MM-DD and hour=HH folders, by record timestamp in UTC. After an edit, twgd apply converts the files."`
-	Glue             released.Config `yaml:"glue" doc:"AWS Glue Data Catalog with a table for each topic. Needs an s3:// location."`
+	To               config.Location `yaml:"to" reach:"planned" pernode:"query" reload:"refused" required:"set the location of the Parquet files" example:"file:///data/lake" doc:"Destination directory or bucket. Files are stored in a folder per stream, topic and partition."`
+	Shared           bool            `yaml:"shared" reach:"none" default:"false" doc:"Set to true if all nodes mount the same directory. Required for a directory in a multi-node cluster."`
+	Roll             RollConfig      `yaml:"roll" reach:"none" pernode:"true" doc:"A file is closed when it reaches any of these limits."`
+	Compression      string          `yaml:"compression" reach:"none" default:"zstd" enum:"zstd|snappy|none" doc:"Compression codec."`
+	Rows             string          `yaml:"rows" reach:"planned" setting:"layout" reload:"refused" default:"bytes" enum:"bytes|typed" doc:"Row format. bytes stores each value unchanged in one column; typed decodes it and writes a column per field. With from, the default is typed."`
+	Retain           config.Duration `yaml:"retain" reach:"new_records" default:"0s" example:"#365d" doc:"Retention period for files; 0s keeps them forever. Only files written by twgd are deleted."`
+	Metadata         string          `yaml:"metadata" reach:"new_rows" default:"all" enum:"all|key|offset|source" doc:"Metadata columns of typed rows. source: those that identify a row, and the key, headers, timestamp and tombstone flag if the source has them; an existing destination keeps its columns. key: only _twg_record_id, __kafka_topic, __kafka_partition, __kafka_offset and __kafka_tombstone. offset: as key, without _twg_record_id, and with __kafka_tombstone only if a row can be a delete. The default in version 2 is source."`
+	MetadataPosition string          `yaml:"metadata_position" reach:"new_rows" default:"first" enum:"first|last" doc:"Whether the metadata columns of typed rows come before or after the fields, in a new destination. The default in version 2 is last."`
+	Types            string          `yaml:"types" reach:"new_rows" default:"auto" enum:"auto|portable|native" doc:"Parquet column types. portable: readable by Spark, and unchanged when a field is widened. native: UUID, TIME, 32-bit numbers and exact decimal precision; not readable by Spark. auto: the types of the existing files, or portable for a new sink."`
+	PartitionBy      string          `yaml:"partition_by" reach:"planned" setting:"layout" default:"none" enum:"none|day|hour" doc:"Store files in dt=YYYY-MM-DD and hour=HH folders, by record timestamp in UTC. After an edit, twgd apply converts the files."`
+	Glue             released.Config `yaml:"glue" reach:"none" doc:"AWS Glue Data Catalog with a table for each topic. Needs an s3:// location."`
 
 	volatile bool
 	stream   metacol.Stream

@@ -19,34 +19,34 @@ import (
 type Config struct {
 	sinks.Defaults
 
-	URL              string           `yaml:"url" required:"set the service URL of a broker or proxy" example:"pulsar://localhost:6650" doc:"Service URL: pulsar://host:6650, or pulsar+ssl://host:6651 for TLS. Separate several hosts with commas."`
-	ListenerName     string           `yaml:"listener_name" default:"" doc:"Advertised listener whose addresses the brokers return in lookups (listenerName). If empty, they choose it."`
-	Topic            string           `yaml:"topic" required:"set the topic to write to" example:"copy" doc:"Topic to write to, such as copy or persistent://tenant/namespace/copy. {topic} stands for the topic that a record was read from."`
-	RenameTopic      *topicname.Rules `yaml:"rename_topic" example:"#" doc:"Rules that change what {topic} stands for, applied in order."`
-	Namespace        string           `yaml:"namespace" default:"public/default" doc:"Tenant and namespace of a topic that is given by its short name."`
-	Create           bool             `yaml:"create" default:"true" doc:"Let the broker create a missing topic, as its policy for automatic creation says."`
-	Rows             string           `yaml:"rows" default:"bytes" enum:"bytes|typed" doc:"Message format. bytes forwards each value, with the schema that its source has given it. typed decodes it and sends Avro. With from, the default is typed."`
-	Partitioner      string           `yaml:"partitioner" default:"key" enum:"key|key_murmur3|source" doc:"key hashes the key like the Java client (JavaStringHash), and key_murmur3 like any client with Murmur3_32Hash. source, and both for records without a key, use the source partition's number modulo the topic's partitions."`
-	Metadata         string           `yaml:"metadata" default:"all" enum:"all|key" doc:"all forwards each record's key and headers. key sends neither, and keeps only the properties of record_id_property, as other sinks keep only the columns that identify a row."`
-	RecordIDProperty bool             `yaml:"record_id_property" default:"true" doc:"Add the property _twg_record_id, by which consumers can recognize repeats."`
-	Compression      string           `yaml:"compression" default:"lz4" enum:"none|lz4|zstd" doc:"Codec of batches."`
-	Batch            BatchConfig      `yaml:"batch" doc:"Send thresholds; the first one reached applies."`
-	AdminURL         string           `yaml:"admin_url" default:"" example:"#http://localhost:8080" doc:"Address of the admin API, where twgd validate --connect asks whether the topic has deduplication. A running sink finds out without it."`
-	Token            string           `yaml:"token" default:"" secret:"true" doc:"Authentication token (JWT)."`
-	TokenFile        string           `yaml:"token_file" default:"" doc:"Alternative to token: a file that is reread whenever the broker asks for the token."`
-	OAuth2           OAuth2Config     `yaml:"oauth2" doc:"Alternative to token: the OAuth 2.0 client credentials flow."`
-	TLS              TLSConfig        `yaml:"tls" doc:"Certificates for a pulsar+ssl URL."`
+	URL              string           `yaml:"url" reach:"none" login:"url" required:"set the service URL of a broker or proxy" example:"pulsar://localhost:6650" doc:"Service URL: pulsar://host:6650, or pulsar+ssl://host:6651 for TLS. Separate several hosts with commas."`
+	ListenerName     string           `yaml:"listener_name" reach:"none" pernode:"true" default:"" doc:"Advertised listener whose addresses the brokers return in lookups (listenerName). If empty, they choose it."`
+	Topic            string           `yaml:"topic" reach:"new_records" required:"set the topic to write to" example:"copy" doc:"Topic to write to, such as copy or persistent://tenant/namespace/copy. {topic} stands for the topic that a record was read from."`
+	RenameTopic      *topicname.Rules `yaml:"rename_topic" reach:"new_records" example:"#" doc:"Rules that change what {topic} stands for, applied in order."`
+	Namespace        string           `yaml:"namespace" reach:"new_records" default:"public/default" doc:"Tenant and namespace of a topic that is given by its short name."`
+	Create           bool             `yaml:"create" reach:"none" default:"true" doc:"Let the broker create a missing topic, as its policy for automatic creation says."`
+	Rows             string           `yaml:"rows" reach:"planned" setting:"layout" reload:"refused" default:"bytes" enum:"bytes|typed" doc:"Message format. bytes forwards each value, with the schema that its source has given it. typed decodes it and sends Avro. With from, the default is typed."`
+	Partitioner      string           `yaml:"partitioner" reach:"new_records" default:"key" enum:"key|key_murmur3|source" doc:"key hashes the key like the Java client (JavaStringHash), and key_murmur3 like any client with Murmur3_32Hash. source, and both for records without a key, use the source partition's number modulo the topic's partitions."`
+	Metadata         string           `yaml:"metadata" reach:"new_rows" default:"all" enum:"all|key" doc:"all forwards each record's key and headers. key sends neither, and keeps only the properties of record_id_property, as other sinks keep only the columns that identify a row."`
+	RecordIDProperty bool             `yaml:"record_id_property" reach:"new_rows" default:"true" doc:"Add the property _twg_record_id, by which consumers can recognize repeats."`
+	Compression      string           `yaml:"compression" reach:"none" default:"lz4" enum:"none|lz4|zstd" doc:"Codec of batches."`
+	Batch            BatchConfig      `yaml:"batch" reach:"none" pernode:"true" doc:"Send thresholds; the first one reached applies."`
+	AdminURL         string           `yaml:"admin_url" reach:"none" default:"" example:"#http://localhost:8080" doc:"Address of the admin API, where twgd validate --connect asks whether the topic has deduplication. A running sink finds out without it."`
+	Token            string           `yaml:"token" reach:"none" pernode:"true" login:"true" default:"" secret:"true" doc:"Authentication token (JWT)."`
+	TokenFile        string           `yaml:"token_file" reach:"none" pernode:"true" login:"true" default:"" doc:"Alternative to token: a file that is reread whenever the broker asks for the token."`
+	OAuth2           OAuth2Config     `yaml:"oauth2" reach:"none" pernode:"true" login:"true" doc:"Alternative to token: the OAuth 2.0 client credentials flow."`
+	TLS              TLSConfig        `yaml:"tls" reach:"none" pernode:"true" doc:"Certificates for a pulsar+ssl URL."`
 
-	KeyColumn   string    `yaml:"key_column" default:"" doc:"Column of the row whose value replaces the record's key. It needs from or rows: typed."`
-	TopicColumn string    `yaml:"topic_column" default:"" doc:"Column of the row whose value replaces {column} in topic. A record with a null or invalid value is rejected."`
-	TopicValues *[]string `yaml:"topic_values" doc:"The allowed values of topic_column. A record with another is rejected. If empty, any value is allowed."`
-	MaxTopics   int       `yaml:"max_topics" default:"100" min:"1" max:"10000" doc:"Number of topics that topic_column may give. One more blocks the sink."`
+	KeyColumn   string    `yaml:"key_column" reach:"new_rows" default:"" doc:"Column of the row whose value replaces the record's key. It needs from or rows: typed."`
+	TopicColumn string    `yaml:"topic_column" reach:"new_records" default:"" doc:"Column of the row whose value replaces {column} in topic. A record with a null or invalid value is rejected."`
+	TopicValues *[]string `yaml:"topic_values" reach:"new_records" doc:"The allowed values of topic_column. A record with another is rejected. If empty, any value is allowed."`
+	MaxTopics   int       `yaml:"max_topics" reach:"none" default:"100" min:"1" max:"10000" doc:"Number of topics that topic_column may give. One more blocks the sink."`
 }
 
 // BatchConfig limits how long records are collected, and how they are grouped.
 type BatchConfig struct {
-	Rows  int             `yaml:"rows" default:"50000" min:"1" doc:"Records."`
-	Age   config.Duration `yaml:"age" default:"100ms" min:"1ms" max:"1h" doc:"Time since the first unsent record."`
+	Rows  int             `yaml:"rows" reload:"live" default:"50000" min:"1" doc:"Records."`
+	Age   config.Duration `yaml:"age" reload:"live" default:"100ms" min:"1ms" max:"1h" doc:"Time since the first unsent record."`
 	ByKey bool            `yaml:"by_key" default:"false" doc:"Put only messages with the same key into one Pulsar batch, as Key_Shared subscriptions require. It is much slower if keys alternate."`
 }
 

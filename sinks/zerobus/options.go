@@ -25,16 +25,16 @@ import (
 
 // Config is the section zerobus of a sink's configuration. Package config explains the tags.
 type Config struct {
-	Endpoint         string               `yaml:"endpoint" required:"set the Zerobus endpoint of the workspace" example:"https://1234567890123456.zerobus.us-west-2.cloud.databricks.com" doc:"Zerobus endpoint. The first label of its host name is the workspace id."`
-	Workspace        string               `yaml:"workspace" required:"set the workspace URL, which issues tokens" example:"https://dbc-a1b2c3d4-e5f6.cloud.databricks.com" doc:"Workspace URL."`
-	Table            string               `yaml:"table" required:"set the destination table" pattern:"^[!-\\-/-~]+(\\.[!-\\-/-~]+){2}$" form:"catalog.schema.table" example:"main.sales.orders" doc:"Existing Delta table in Unity Catalog."`
-	ClientID         string               `yaml:"client_id" required:"set the service principal's application id" pattern:"." form:"an application id" example:"0b5c1f6e-8a47-4d3b-9c2e-7f1a6d4e3b90" doc:"Application id of the service principal."`
-	ClientSecret     config.Secret        `yaml:"client_secret" required:"set the service principal's OAuth secret" secret:"true" pattern:"." form:"a secret" example:"${DATABRICKS_CLIENT_SECRET:-secret}" doc:"OAuth secret of the service principal."`
-	CAFile           string               `yaml:"ca_file" default:"" doc:"PEM file of trusted CAs for the endpoint and the workspace. If empty, the system CAs are used."`
-	Rows             string               `yaml:"rows" auto:"typed if the stream decodes, otherwise bytes" enum:"bytes|typed" example:"#typed" doc:"Row format: bytes sends the value in __kafka_value; typed sends a column per field."`
-	Metadata         string               `yaml:"metadata" default:"all" enum:"all|key|source" doc:"Metadata columns of typed rows. source: those that identify a row, and the key, headers, timestamp and tombstone flag if the source has them; an existing destination keeps its columns. key: only _twg_record_id, __kafka_topic, __kafka_partition, __kafka_offset and __kafka_tombstone. The default in version 2 is source."`
-	MetadataPosition string               `yaml:"metadata_position" default:"first" enum:"first|last" doc:"Whether the metadata columns of typed rows come before or after the fields, in a new destination. The default in version 2 is last."`
-	Batch            arrowput.BatchConfig `yaml:"batch" doc:"Rows are sent when any of these limits is reached."`
+	Endpoint         string               `yaml:"endpoint" reach:"none" required:"set the Zerobus endpoint of the workspace" example:"https://1234567890123456.zerobus.us-west-2.cloud.databricks.com" doc:"Zerobus endpoint. The first label of its host name is the workspace id."`
+	Workspace        string               `yaml:"workspace" reach:"none" required:"set the workspace URL, which issues tokens" example:"https://dbc-a1b2c3d4-e5f6.cloud.databricks.com" doc:"Workspace URL."`
+	Table            string               `yaml:"table" reach:"planned" reload:"refused" required:"set the destination table" pattern:"^[!-\\-/-~]+(\\.[!-\\-/-~]+){2}$" form:"catalog.schema.table" example:"main.sales.orders" doc:"Existing Delta table in Unity Catalog."`
+	ClientID         string               `yaml:"client_id" reach:"none" pernode:"true" required:"set the service principal's application id" pattern:"." form:"an application id" example:"0b5c1f6e-8a47-4d3b-9c2e-7f1a6d4e3b90" doc:"Application id of the service principal."`
+	ClientSecret     config.Secret        `yaml:"client_secret" reach:"none" required:"set the service principal's OAuth secret" secret:"true" pattern:"." form:"a secret" example:"${DATABRICKS_CLIENT_SECRET:-secret}" doc:"OAuth secret of the service principal."`
+	CAFile           string               `yaml:"ca_file" reach:"none" pernode:"true" default:"" doc:"PEM file of trusted CAs for the endpoint and the workspace. If empty, the system CAs are used."`
+	Rows             string               `yaml:"rows" reach:"planned" setting:"layout" reload:"refused" auto:"typed if the stream decodes, otherwise bytes" enum:"bytes|typed" example:"#typed" doc:"Row format: bytes sends the value in __kafka_value; typed sends a column per field."`
+	Metadata         string               `yaml:"metadata" reach:"new_rows" default:"all" enum:"all|key|source" doc:"Metadata columns of typed rows. source: those that identify a row, and the key, headers, timestamp and tombstone flag if the source has them; an existing destination keeps its columns. key: only _twg_record_id, __kafka_topic, __kafka_partition, __kafka_offset and __kafka_tombstone. The default in version 2 is source."`
+	MetadataPosition string               `yaml:"metadata_position" reach:"new_rows" default:"first" enum:"first|last" doc:"Whether the metadata columns of typed rows come before or after the fields, in a new destination. The default in version 2 is last."`
+	Batch            arrowput.BatchConfig `yaml:"batch" reach:"none" pernode:"true" doc:"Rows are sent when any of these limits is reached."`
 
 	stream metacol.Stream
 }

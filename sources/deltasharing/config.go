@@ -20,16 +20,16 @@ import (
 
 // Config is the section source.delta_sharing of a stream's configuration. Package config explains the tags.
 type Config struct {
-	Profile     string          `yaml:"profile" required:"name the profile file from the provider" example:"/etc/twgd/open.share" doc:"Path of the profile file, with the endpoint and a bearer token or OAuth client credentials. It can be replaced while twgd runs."`
-	Table       string          `yaml:"table" required:"name the table as share.schema.table" example:"share.schema.table" doc:"Table to read, as share.schema.table."`
-	FromVersion int             `yaml:"from_version" default:"0" min:"0" doc:"If not 0, read no snapshot, only the rows that this version and later ones add. If an existing stream has not reached it, the versions before it are recorded as a gap."`
-	OnDelete    string          `yaml:"on_delete" default:"stop" enum:"stop|skip|read" doc:"What to do with a version that deletes or updates rows: report the stream as blocked, or record a gap and then skip or read the files that it adds."`
-	OnError     string          `yaml:"on_error" default:"stop" enum:"stop|skip" doc:"What to do with a corrupt or deleted file: report its shard as blocked, or record a gap and continue."`
-	Topic       string          `yaml:"topic" default:"" doc:"Topic of the records, which names tables and folders. If empty, the stream's name is used."`
-	Key         string          `yaml:"key" default:"" doc:"Top-level column that becomes the record key, for twgd forget --key."`
-	RateLimit   int             `yaml:"rate_limit" default:"0" min:"0" doc:"Maximum records per second on each node. 0 means no limit."`
-	Shards      int             `yaml:"shards" default:"4" min:"1" max:"256" doc:"Number of partitions that new files are spread over. Nodes share them. The default is 1 if a sink has keep: latest. With 1, versions are read strictly in order."`
-	Poll        config.Duration `yaml:"poll" default:"30s" min:"100ms" max:"24h" doc:"Interval at which each node asks for the table's version. Providers may throttle intervals below 10s."`
+	Profile     string          `yaml:"profile" reach:"none" pernode:"true" required:"name the profile file from the provider" example:"/etc/twgd/open.share" doc:"Path of the profile file, with the endpoint and a bearer token or OAuth client credentials. It can be replaced while twgd runs."`
+	Table       string          `yaml:"table" reach:"new_records" origin:"true" required:"name the table as share.schema.table" example:"share.schema.table" doc:"Table to read, as share.schema.table."`
+	FromVersion int             `yaml:"from_version" reach:"new_records" default:"0" min:"0" doc:"If not 0, read no snapshot, only the rows that this version and later ones add. If an existing stream has not reached it, the versions before it are recorded as a gap."`
+	OnDelete    string          `yaml:"on_delete" reach:"new_records" default:"stop" enum:"stop|skip|read" doc:"What to do with a version that deletes or updates rows: report the stream as blocked, or record a gap and then skip or read the files that it adds."`
+	OnError     string          `yaml:"on_error" reach:"new_records" default:"stop" enum:"stop|skip" doc:"What to do with a corrupt or deleted file: report its shard as blocked, or record a gap and continue."`
+	Topic       string          `yaml:"topic" reach:"new_rows" default:"" doc:"Topic of the records, which names tables and folders. If empty, the stream's name is used."`
+	Key         string          `yaml:"key" reach:"new_rows" default:"" doc:"Top-level column that becomes the record key, for twgd forget --key."`
+	RateLimit   int             `yaml:"rate_limit" reach:"none" pernode:"true" default:"0" min:"0" doc:"Maximum records per second on each node. 0 means no limit."`
+	Shards      int             `yaml:"shards" reach:"none" default:"4" min:"1" max:"256" doc:"Number of partitions that new files are spread over. Nodes share them. The default is 1 if a sink has keep: latest. With 1, versions are read strictly in order."`
+	Poll        config.Duration `yaml:"poll" reach:"none" default:"30s" min:"100ms" max:"24h" doc:"Interval at which each node asks for the table's version. Providers may throttle intervals below 10s."`
 
 	transport http.RoundTripper // nil except in tests
 }

@@ -29,29 +29,29 @@ import (
 
 // Config is the section source.files of a stream's configuration. Package config explains the tags.
 type Config struct {
-	From      config.Location    `yaml:"from" required:"name the directory, file or bucket to read" example:"file:///data/in" doc:"Directory, bucket prefix or single file. Subdirectories are read too. Nothing is written there."`
-	Format    string             `yaml:"format" default:"" enum:"|ndjson|json|csv|xml|parquet|avro|arrow" doc:"Format of all files. If empty, each file's extension decides, and XML is read only if from names one .xml file. ndjson also reads arrays and indented JSON that it recognizes, and json never reads by line. gzip and zstd are always detected."`
-	Include   []string           `yaml:"include" example:"#['*.csv']" doc:"Read only files whose name, path or directory matches one of these patterns. ** stands for any number of directories."`
-	Exclude   []string           `yaml:"exclude" example:"#[archive]" doc:"Ignore files whose name, path or directory matches one of these patterns."`
-	Links     string             `yaml:"links" default:"any" enum:"any|inside" example:"#inside" doc:"Which symbolic links to files are followed in a directory. inside refuses those that lead out of it, or out of the directory of a single file."`
-	Topic     string             `yaml:"topic" default:"" doc:"Topic of the records, which names tables and folders. If empty, the stream's name is used."`
-	Key       string             `yaml:"key" default:"" doc:"Top-level field that becomes the record key, for twgd forget --key."`
-	RateLimit int                `yaml:"rate_limit" default:"0" min:"0" doc:"Maximum records per second on each node. 0 means no limit."`
-	Shards    int                `yaml:"shards" default:"4" min:"1" max:"256" doc:"Number of partitions that new files are spread over. Nodes share them. The default is 1 if a sink has keep: latest. With 1, files are read strictly in the order of their discovery."`
-	Poll      config.Duration    `yaml:"poll" default:"0s" max:"24h" doc:"Interval between listings. 0s means 1s for a directory and 10s for a bucket."`
-	Settle    config.Duration    `yaml:"settle" default:"5s" max:"24h" doc:"How long a binary or compressed file, or a document, must be unchanged before it is read, and how long a new CSV file is given to show its layout. With --once, it is the wait for a last line without a newline, and other waits last at most 1s."`
-	LastLine  config.Duration    `yaml:"last_line" default:"1m" max:"720h" doc:"How long a text file must be unchanged before a last line without a newline is read. A complete JSON object waits only for settle."`
-	OnError   string             `yaml:"on_error" default:"stop" enum:"stop|skip" doc:"What to do with a corrupt or ambiguous file: report its shard as blocked until the cause is fixed, or record a gap and continue."`
-	Encoding  string             `yaml:"encoding" default:"utf-8" enum:"utf-8|windows-1250|windows-1251|windows-1252|iso-8859-1|iso-8859-2|iso-8859-15|macintosh" doc:"Encoding of text files that are not recognizably UTF-8 or UTF-16."`
-	MaxLine   config.Size        `yaml:"max_line" default:"16MiB" min:"1KiB" max:"64MiB" doc:"Maximum size of a line, a CSV row, or a record of a document."`
-	CSV       csv.Options        `yaml:"csv" doc:"Layout of CSV files."`
-	JSON      format.JSONOptions `yaml:"json" doc:"Layout of JSON files."`
-	XML       format.XMLOptions  `yaml:"xml" doc:"Layout of XML files."`
+	From      config.Location    `yaml:"from" reach:"none" origin:"true" pernode:"query" required:"name the directory, file or bucket to read" example:"file:///data/in" doc:"Directory, bucket prefix or single file. Subdirectories are read too. Nothing is written there."`
+	Format    string             `yaml:"format" reach:"new_rows" default:"" enum:"|ndjson|json|csv|xml|parquet|avro|arrow" doc:"Format of all files. If empty, each file's extension decides, and XML is read only if from names one .xml file. ndjson also reads arrays and indented JSON that it recognizes, and json never reads by line. gzip and zstd are always detected."`
+	Include   []string           `yaml:"include" reach:"new_records" origin:"true" example:"#['*.csv']" doc:"Read only files whose name, path or directory matches one of these patterns. ** stands for any number of directories."`
+	Exclude   []string           `yaml:"exclude" reach:"new_records" example:"#[archive]" doc:"Ignore files whose name, path or directory matches one of these patterns."`
+	Links     string             `yaml:"links" reach:"new_records" default:"any" enum:"any|inside" example:"#inside" doc:"Which symbolic links to files are followed in a directory. inside refuses those that lead out of it, or out of the directory of a single file."`
+	Topic     string             `yaml:"topic" reach:"new_rows" default:"" doc:"Topic of the records, which names tables and folders. If empty, the stream's name is used."`
+	Key       string             `yaml:"key" reach:"new_rows" default:"" doc:"Top-level field that becomes the record key, for twgd forget --key."`
+	RateLimit int                `yaml:"rate_limit" reach:"none" pernode:"true" default:"0" min:"0" doc:"Maximum records per second on each node. 0 means no limit."`
+	Shards    int                `yaml:"shards" reach:"none" default:"4" min:"1" max:"256" doc:"Number of partitions that new files are spread over. Nodes share them. The default is 1 if a sink has keep: latest. With 1, files are read strictly in the order of their discovery."`
+	Poll      config.Duration    `yaml:"poll" reach:"none" default:"0s" max:"24h" doc:"Interval between listings. 0s means 1s for a directory and 10s for a bucket."`
+	Settle    config.Duration    `yaml:"settle" reach:"none" default:"5s" max:"24h" doc:"How long a binary or compressed file, or a document, must be unchanged before it is read, and how long a new CSV file is given to show its layout. With --once, it is the wait for a last line without a newline, and other waits last at most 1s."`
+	LastLine  config.Duration    `yaml:"last_line" reach:"new_records" default:"1m" max:"720h" doc:"How long a text file must be unchanged before a last line without a newline is read. A complete JSON object waits only for settle."`
+	OnError   string             `yaml:"on_error" reach:"new_records" default:"stop" enum:"stop|skip" doc:"What to do with a corrupt or ambiguous file: report its shard as blocked until the cause is fixed, or record a gap and continue."`
+	Encoding  string             `yaml:"encoding" reach:"new_rows" default:"utf-8" enum:"utf-8|windows-1250|windows-1251|windows-1252|iso-8859-1|iso-8859-2|iso-8859-15|macintosh" doc:"Encoding of text files that are not recognizably UTF-8 or UTF-16."`
+	MaxLine   config.Size        `yaml:"max_line" reach:"new_records" default:"16MiB" min:"1KiB" max:"64MiB" doc:"Maximum size of a line, a CSV row, or a record of a document."`
+	CSV       csv.Options        `yaml:"csv" reach:"new_rows" doc:"Layout of CSV files."`
+	JSON      format.JSONOptions `yaml:"json" reach:"new_rows" doc:"Layout of JSON files."`
+	XML       format.XMLOptions  `yaml:"xml" reach:"new_rows" doc:"Layout of XML files."`
 
-	Snapshot bool `yaml:"snapshot" default:"false" example:"#true" doc:"The source is one file with a whole table, and each new version of it replaces all earlier rows. Every sink needs keep: latest."`
+	Snapshot bool `yaml:"snapshot" reach:"new_rows" default:"false" example:"#true" doc:"The source is one file with a whole table, and each new version of it replaces all earlier rows. Every sink needs keep: latest."`
 
-	SampleTypes   bool `yaml:"sample_types" default:"false" doc:"Decide the types of new columns from up to 256 MiB of the text files: bigint, double, boolean, date, timestamp or text. Markers such as NA are then null, except in text columns. If false, each column's first value decides."`
-	FolderColumns bool `yaml:"folder_columns" default:"false" doc:"Add a column for each directory named name=value below from, as Hive, Spark and DuckDB write them, to the rows of files that are discovered from now on."`
+	SampleTypes   bool `yaml:"sample_types" reach:"new_rows" default:"false" doc:"Decide the types of new columns from up to 256 MiB of the text files: bigint, double, boolean, date, timestamp or text. Markers such as NA are then null, except in text columns. If false, each column's first value decides."`
+	FolderColumns bool `yaml:"folder_columns" reach:"new_rows" default:"false" doc:"Add a column for each directory named name=value below from, as Hive, Spark and DuckDB write them, to the rows of files that are discovered from now on."`
 
 	declared map[string]string // column types by name
 }

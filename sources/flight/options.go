@@ -16,21 +16,21 @@ import (
 
 // Config is the section source.flight of a stream's configuration. Package config explains the tags.
 type Config struct {
-	Listen  config.Address `yaml:"listen" example:"127.0.0.1:8815" doc:"Address on which every node accepts DoPut calls."`
-	From    string         `yaml:"from" default:"" example:"#grpc://localhost:8815" doc:"Alternative to listen: the server to download from, as grpc://host:port or grpc+tls://host:port. Needs one of path, command and ticket."`
-	Path    string         `yaml:"path" default:"" doc:"Path descriptor for GetFlightInfo. Slashes separate its elements; write a literal slash as %2F."`
-	Command string         `yaml:"command" default:"" doc:"Command descriptor for GetFlightInfo."`
-	Ticket  string         `yaml:"ticket" default:"" doc:"Ticket for a single DoGet, without GetFlightInfo."`
+	Listen  config.Address `yaml:"listen" reach:"none" origin:"true" pernode:"true" example:"127.0.0.1:8815" doc:"Address on which every node accepts DoPut calls."`
+	From    string         `yaml:"from" reach:"none" origin:"true" default:"" example:"#grpc://localhost:8815" doc:"Alternative to listen: the server to download from, as grpc://host:port or grpc+tls://host:port. Needs one of path, command and ticket."`
+	Path    string         `yaml:"path" reach:"new_records" origin:"true" default:"" doc:"Path descriptor for GetFlightInfo. Slashes separate its elements; write a literal slash as %2F."`
+	Command string         `yaml:"command" reach:"new_records" opaque:"true" default:"" doc:"Command descriptor for GetFlightInfo."`
+	Ticket  string         `yaml:"ticket" reach:"new_records" opaque:"true" default:"" doc:"Ticket for a single DoGet, without GetFlightInfo."`
 
-	Token      config.Secret `yaml:"token" default:"" secret:"true" empty:"refused" example:"#${file:/run/secrets/flight}" doc:"Bearer token that uploads must carry, or that is sent to the server. With listen and no token, anyone who can connect may write."`
-	TLS        TLSConfig     `yaml:"tls" doc:"Encryption."`
-	Topic      string        `yaml:"topic" default:"" pattern:"^([A-Za-z0-9_][A-Za-z0-9._-]{0,248})?$" form:"up to 249 letters, digits, dots, hyphens and underscores" doc:"Topic of the rows. If empty, the stream's name is used."`
-	Key        string        `yaml:"key" default:"" doc:"Top-level field that becomes the record key, which twgd forget --key selects by."`
-	MaxBatch   config.Size   `yaml:"max_batch" default:"16MiB" min:"1KiB" max:"1GiB" doc:"Largest record batch, both as sent and after decompression. It also limits the dictionaries of a call."`
-	MaxUploads int           `yaml:"max_uploads" default:"16" min:"1" max:"1024" doc:"With listen: concurrent DoPut calls on each node. Each can hold a batch in addition to buffer."`
-	Buffer     config.Size   `yaml:"buffer" default:"64MiB" min:"64KiB" doc:"With listen: memory for rows that are not stored yet. When it is full, uploads wait."`
-	Window     push.Window   `yaml:"window" doc:"With listen: how far back a node recognizes a batch by its app_metadata."`
-	RateLimit  float64       `yaml:"rate_limit" default:"0" min:"0" doc:"Maximum rows per second on each node. 0 means no limit."`
+	Token      config.Secret `yaml:"token" reach:"none" pernode:"true" login:"true" default:"" secret:"true" empty:"refused" example:"#${file:/run/secrets/flight}" doc:"Bearer token that uploads must carry, or that is sent to the server. With listen and no token, anyone who can connect may write."`
+	TLS        TLSConfig     `yaml:"tls" reach:"none" pernode:"true" doc:"Encryption."`
+	Topic      string        `yaml:"topic" reach:"new_rows" default:"" pattern:"^([A-Za-z0-9_][A-Za-z0-9._-]{0,248})?$" form:"up to 249 letters, digits, dots, hyphens and underscores" doc:"Topic of the rows. If empty, the stream's name is used."`
+	Key        string        `yaml:"key" reach:"new_rows" default:"" doc:"Top-level field that becomes the record key, which twgd forget --key selects by."`
+	MaxBatch   config.Size   `yaml:"max_batch" reach:"none" default:"16MiB" min:"1KiB" max:"1GiB" doc:"Largest record batch, both as sent and after decompression. It also limits the dictionaries of a call."`
+	MaxUploads int           `yaml:"max_uploads" reach:"none" default:"16" min:"1" max:"1024" doc:"With listen: concurrent DoPut calls on each node. Each can hold a batch in addition to buffer."`
+	Buffer     config.Size   `yaml:"buffer" reach:"none" default:"64MiB" min:"64KiB" doc:"With listen: memory for rows that are not stored yet. When it is full, uploads wait."`
+	Window     push.Window   `yaml:"window" reach:"none" doc:"With listen: how far back a node recognizes a batch by its app_metadata."`
+	RateLimit  float64       `yaml:"rate_limit" reach:"none" pernode:"true" default:"0" min:"0" doc:"Maximum rows per second on each node. 0 means no limit."`
 }
 
 // TLSConfig configures encryption.

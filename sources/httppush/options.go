@@ -21,27 +21,27 @@ import (
 
 // Config is the section source.http of a stream's configuration. Package config explains the tags.
 type Config struct {
-	Listen     config.Address  `yaml:"listen" required:"set the address to listen on" example:"127.0.0.1:8080" doc:"Address on which every node accepts POST requests."`
-	Token      config.Secret   `yaml:"token" default:"" secret:"true" empty:"refused" example:"#${file:/run/secrets/ingest}" doc:"Bearer token that requests must carry, or the access key of Amazon Data Firehose. Without token, password or signature, anyone who can connect may write."`
-	TLS        TLSConfig       `yaml:"tls" doc:"Encryption."`
-	Topic      string          `yaml:"topic" default:"" pattern:"^([A-Za-z0-9_][A-Za-z0-9._-]{0,248})?$" form:"up to 249 letters, digits, dots, hyphens and underscores" doc:"Topic of the posted records. If empty, the stream's name is used."`
-	Key        string          `yaml:"key" default:"" doc:"Top-level field that becomes the record key, which twgd forget --key selects by. For a CloudEvent, a field of its data or else an attribute. For XML, an attribute or a child element."`
-	MaxRequest config.Size     `yaml:"max_request" default:"16MiB" min:"1KiB" max:"64MiB" doc:"Largest request body, both as sent and after decompression. Larger ones get status 413."`
-	Buffer     config.Size     `yaml:"buffer" default:"64MiB" min:"64KiB" doc:"Memory for all requests that are not stored yet. When it is full, requests get status 429."`
-	Timeout    config.Duration `yaml:"timeout" default:"30s" min:"100ms" max:"1h" doc:"Time allowed for receiving a request, and again for storing it."`
-	Window     push.Window     `yaml:"window" doc:"How far back a node recognizes a repeated request or CloudEvent."`
-	RateLimit  float64         `yaml:"rate_limit" default:"0" min:"0" doc:"Maximum records per second on each node; requests wait for their turn. 0 means no limit."`
+	Listen     config.Address  `yaml:"listen" reach:"none" origin:"true" pernode:"true" required:"set the address to listen on" example:"127.0.0.1:8080" doc:"Address on which every node accepts POST requests."`
+	Token      config.Secret   `yaml:"token" reach:"none" pernode:"true" login:"true" default:"" secret:"true" empty:"refused" example:"#${file:/run/secrets/ingest}" doc:"Bearer token that requests must carry, or the access key of Amazon Data Firehose. Without token, password or signature, anyone who can connect may write."`
+	TLS        TLSConfig       `yaml:"tls" reach:"none" pernode:"true" doc:"Encryption."`
+	Topic      string          `yaml:"topic" reach:"new_rows" default:"" pattern:"^([A-Za-z0-9_][A-Za-z0-9._-]{0,248})?$" form:"up to 249 letters, digits, dots, hyphens and underscores" doc:"Topic of the posted records. If empty, the stream's name is used."`
+	Key        string          `yaml:"key" reach:"new_rows" default:"" doc:"Top-level field that becomes the record key, which twgd forget --key selects by. For a CloudEvent, a field of its data or else an attribute. For XML, an attribute or a child element."`
+	MaxRequest config.Size     `yaml:"max_request" reach:"none" default:"16MiB" min:"1KiB" max:"64MiB" doc:"Largest request body, both as sent and after decompression. Larger ones get status 413."`
+	Buffer     config.Size     `yaml:"buffer" reach:"none" default:"64MiB" min:"64KiB" doc:"Memory for all requests that are not stored yet. When it is full, requests get status 429."`
+	Timeout    config.Duration `yaml:"timeout" reach:"none" default:"30s" min:"100ms" max:"1h" doc:"Time allowed for receiving a request, and again for storing it."`
+	Window     push.Window     `yaml:"window" reach:"none" doc:"How far back a node recognizes a repeated request or CloudEvent."`
+	RateLimit  float64         `yaml:"rate_limit" reach:"none" pernode:"true" default:"0" min:"0" doc:"Maximum records per second on each node; requests wait for their turn. 0 means no limit."`
 
-	Paths          *[]string       `yaml:"paths" default:"" pattern:"^/([^*?#]*|([^*?#]*/)?[*])$" form:"a path that starts with a slash, and may end with /*" doc:"URL paths that accept records. /hooks/* also matches every path below /hooks. If empty, only / does."`
-	Signature      SignatureConfig `yaml:"signature" doc:"Verifies the signatures of a webhook sender, in addition to any token or password."`
-	TokenParam     string          `yaml:"token_param" default:"" doc:"URL parameter that may carry the token instead, for senders that cannot set a header."`
-	User           string          `yaml:"user" default:"" doc:"User for basic authentication."`
-	Password       config.Secret   `yaml:"password" default:"" secret:"true" empty:"refused" doc:"Password for basic authentication. If token is also set, a request needs either."`
-	Headers        *[]string       `yaml:"headers" default:"" doc:"Request headers to store with each record, under their names in lower case. :path stands for the URL's path. Credentials are refused."`
-	IdentityHeader string          `yaml:"identity_header" default:"" doc:"Header whose value identifies a request, so that a redelivery is stored once. If empty or absent, the delivery id of signature.scheme or Firehose is used, or else Idempotency-Key."`
-	Handshake      HandshakeConfig `yaml:"handshake" doc:"Answers a sender that checks the URL with a challenge in a URL parameter."`
-	Format         string          `yaml:"format" default:"" enum:"|xml" doc:"Set to xml to accept XML instead of the other formats. xml.records or decode.value.format: xml has the same effect."`
-	XML            XMLConfig       `yaml:"xml" doc:"Settings for XML bodies."`
+	Paths          *[]string       `yaml:"paths" reach:"new_records" opaque:"true" default:"" pattern:"^/([^*?#]*|([^*?#]*/)?[*])$" form:"a path that starts with a slash, and may end with /*" doc:"URL paths that accept records. /hooks/* also matches every path below /hooks. If empty, only / does."`
+	Signature      SignatureConfig `yaml:"signature" reach:"none" doc:"Verifies the signatures of a webhook sender, in addition to any token or password."`
+	TokenParam     string          `yaml:"token_param" reach:"none" default:"" doc:"URL parameter that may carry the token instead, for senders that cannot set a header."`
+	User           string          `yaml:"user" reach:"none" pernode:"true" login:"user" default:"" doc:"User for basic authentication."`
+	Password       config.Secret   `yaml:"password" reach:"none" pernode:"true" login:"true" default:"" secret:"true" empty:"refused" doc:"Password for basic authentication. If token is also set, a request needs either."`
+	Headers        *[]string       `yaml:"headers" reach:"new_rows" opaque:"true" default:"" doc:"Request headers to store with each record, under their names in lower case. :path stands for the URL's path. Credentials are refused."`
+	IdentityHeader string          `yaml:"identity_header" reach:"new_records" default:"" doc:"Header whose value identifies a request, so that a redelivery is stored once. If empty or absent, the delivery id of signature.scheme or Firehose is used, or else Idempotency-Key."`
+	Handshake      HandshakeConfig `yaml:"handshake" reach:"none" doc:"Answers a sender that checks the URL with a challenge in a URL parameter."`
+	Format         string          `yaml:"format" reach:"new_rows" default:"" enum:"|xml" doc:"Set to xml to accept XML instead of the other formats. xml.records or decode.value.format: xml has the same effect."`
+	XML            XMLConfig       `yaml:"xml" reach:"new_rows" doc:"Settings for XML bodies."`
 }
 
 // XMLConfig says how an XML body is divided into records.

@@ -17,17 +17,17 @@ import (
 
 // Config is the section source.iceberg of a stream's configuration. Package config explains the tags.
 type Config struct {
-	Catalog   catalog.Config  `yaml:"catalog" doc:"Connection to the REST catalog."`
-	Table     string          `yaml:"table" required:"name the table to read" pattern:"." form:"namespace.table" example:"sales.orders" doc:"Table to read. Without a namespace, default is used."`
-	Branch    string          `yaml:"branch" default:"main" pattern:"." form:"a name" doc:"Branch to follow, or tag to read."`
-	Start     string          `yaml:"start" default:"snapshot" enum:"snapshot|latest" doc:"What a new stream reads: the current snapshot and later appends, or only later appends."`
-	OnDelete  string          `yaml:"on_delete" default:"stop" enum:"stop|skip|read" doc:"What to do when rows are deleted or updated, or the table is rolled back or recreated: report the source as blocked, or record a gap and continue. skip ignores the files that a deleting snapshot adds; read reads them, which repeats the rows that it has copied."`
-	OnError   string          `yaml:"on_error" default:"stop" enum:"stop|skip" doc:"What to do with a corrupt, missing or unsupported data file: report its shard as blocked, or record a gap and continue."`
-	Topic     string          `yaml:"topic" default:"" doc:"Topic of the records, which names tables and folders. If empty, the stream's name is used."`
-	Key       string          `yaml:"key" default:"" doc:"Top-level column that becomes the record key, for twgd forget --key. It is followed if it is renamed."`
-	RateLimit int             `yaml:"rate_limit" default:"0" min:"0" doc:"Maximum records per second on each node. 0 means no limit."`
-	Shards    int             `yaml:"shards" default:"4" min:"1" max:"256" doc:"Number of partitions that data files are spread over. Nodes share them. The default is 1 if a sink has keep: latest. With 1, snapshots are read strictly in order."`
-	Poll      config.Duration `yaml:"poll" default:"5s" min:"100ms" max:"24h" doc:"Interval between requests for new snapshots."`
+	Catalog   catalog.Config  `yaml:"catalog" reach:"none" doc:"Connection to the REST catalog."`
+	Table     string          `yaml:"table" reach:"new_records" origin:"true" required:"name the table to read" pattern:"." form:"namespace.table" example:"sales.orders" doc:"Table to read. Without a namespace, default is used."`
+	Branch    string          `yaml:"branch" reach:"new_records" default:"main" pattern:"." form:"a name" doc:"Branch to follow, or tag to read."`
+	Start     string          `yaml:"start" reach:"new_records" default:"snapshot" enum:"snapshot|latest" doc:"What a new stream reads: the current snapshot and later appends, or only later appends."`
+	OnDelete  string          `yaml:"on_delete" reach:"new_records" default:"stop" enum:"stop|skip|read" doc:"What to do when rows are deleted or updated, or the table is rolled back or recreated: report the source as blocked, or record a gap and continue. skip ignores the files that a deleting snapshot adds; read reads them, which repeats the rows that it has copied."`
+	OnError   string          `yaml:"on_error" reach:"new_records" default:"stop" enum:"stop|skip" doc:"What to do with a corrupt, missing or unsupported data file: report its shard as blocked, or record a gap and continue."`
+	Topic     string          `yaml:"topic" reach:"new_rows" default:"" doc:"Topic of the records, which names tables and folders. If empty, the stream's name is used."`
+	Key       string          `yaml:"key" reach:"new_rows" default:"" doc:"Top-level column that becomes the record key, for twgd forget --key. It is followed if it is renamed."`
+	RateLimit int             `yaml:"rate_limit" reach:"none" pernode:"true" default:"0" min:"0" doc:"Maximum records per second on each node. 0 means no limit."`
+	Shards    int             `yaml:"shards" reach:"none" default:"4" min:"1" max:"256" doc:"Number of partitions that data files are spread over. Nodes share them. The default is 1 if a sink has keep: latest. With 1, snapshots are read strictly in order."`
+	Poll      config.Duration `yaml:"poll" reach:"none" default:"5s" min:"100ms" max:"24h" doc:"Interval between requests for new snapshots."`
 }
 
 var (

@@ -22,23 +22,23 @@ import (
 
 // Config is the section source.kafka of a stream's configuration. Package config explains the tags.
 type Config struct {
-	Brokers        []config.Address   `yaml:"brokers" required:"list at least one bootstrap broker" example:"[localhost:9092]" doc:"Bootstrap brokers."`
-	ClusterID      string             `yaml:"cluster_id" default:"" doc:"Overrides the Kafka cluster id used in record ids and in raw."`
-	Topics         []string           `yaml:"topics" example:"[orders]" doc:"Topics to read."`
-	TopicsRegex    string             `yaml:"topics_regex" default:"" example:"#'^orders\\.'" doc:"Alternative to topics: an unanchored regular expression (RE2). New matching topics are picked up automatically."`
-	Group          string             `yaml:"group" default:"" example:"twgd-orders" doc:"Consumer group. Its members share the partitions."`
-	Partitions     map[string][]int32 `yaml:"partitions" example:"#{orders: [0, 1]}" doc:"Alternative to group: the partitions to read, by topic. No offsets are committed to Kafka, and topics is optional."`
-	Start          string             `yaml:"start" default:"earliest" form:"earliest, latest, committed or a time such as 2026-01-31T00:00:00Z" doc:"Where to start reading when the stream first runs: earliest, latest, committed, or an RFC 3339 time. Partitions added later start at their earliest offset."`
-	Isolation      string             `yaml:"isolation" default:"read_committed" enum:"read_committed|read_uncommitted" doc:"Kafka's isolation.level. read_committed skips aborted transactions."`
-	OnGap          string             `yaml:"on_gap" default:"continue" enum:"continue|stop" doc:"What to do when retention deletes unread records: record the gap and continue, or hold the partition until twgd raw resume."`
-	LeaderEpochs   bool               `yaml:"leader_epochs" default:"true" doc:"Detect log truncation with leader epochs. Disable for brokers that do not track them; only the log end offset is then checked."`
-	SessionTimeout config.Duration    `yaml:"session_timeout" default:"45s" min:"1s" max:"30m" doc:"Time after which Kafka reassigns a dead node's partitions (session.timeout.ms). A cluster with a quorum removes the node from the group sooner."`
-	StaticMember   bool               `yaml:"static_member" default:"true" doc:"Use static membership (group.instance.id), so a node that restarts after a crash gets its partitions back immediately if they have not moved yet. No effect before Kafka 2.4."`
-	Rack           string             `yaml:"rack" default:"" doc:"This node's rack or zone (client.rack). Brokers with a replica.selector.class then direct fetches to a replica in it."`
-	RateLimit      float64            `yaml:"rate_limit" default:"0" min:"0" doc:"Maximum records per second on each node. 0 means no limit."`
-	Fetch          FetchConfig        `yaml:"fetch" doc:"Fetch limits."`
-	TLS            TLSConfig          `yaml:"tls" doc:"Encryption."`
-	SASL           SASLConfig         `yaml:"sasl" doc:"Authentication."`
+	Brokers        []config.Address   `yaml:"brokers" reach:"none" pernode:"true" required:"list at least one bootstrap broker" example:"[localhost:9092]" doc:"Bootstrap brokers."`
+	ClusterID      string             `yaml:"cluster_id" reach:"none" default:"" doc:"Overrides the Kafka cluster id used in record ids and in raw."`
+	Topics         []string           `yaml:"topics" reach:"new_records" example:"[orders]" doc:"Topics to read."`
+	TopicsRegex    string             `yaml:"topics_regex" reach:"new_records" default:"" example:"#'^orders\\.'" doc:"Alternative to topics: an unanchored regular expression (RE2). New matching topics are picked up automatically."`
+	Group          string             `yaml:"group" reach:"none" default:"" example:"twgd-orders" doc:"Consumer group. Its members share the partitions."`
+	Partitions     map[string][]int32 `yaml:"partitions" reach:"none" pernode:"true" example:"#{orders: [0, 1]}" doc:"Alternative to group: the partitions to read, by topic. No offsets are committed to Kafka, and topics is optional."`
+	Start          string             `yaml:"start" reach:"new_records" default:"earliest" form:"earliest, latest, committed or a time such as 2026-01-31T00:00:00Z" doc:"Where to start reading when the stream first runs: earliest, latest, committed, or an RFC 3339 time. Partitions added later start at their earliest offset."`
+	Isolation      string             `yaml:"isolation" reach:"new_records" default:"read_committed" enum:"read_committed|read_uncommitted" doc:"Kafka's isolation.level. read_committed skips aborted transactions."`
+	OnGap          string             `yaml:"on_gap" reach:"new_records" default:"continue" enum:"continue|stop" doc:"What to do when retention deletes unread records: record the gap and continue, or hold the partition until twgd raw resume."`
+	LeaderEpochs   bool               `yaml:"leader_epochs" reach:"none" default:"true" doc:"Detect log truncation with leader epochs. Disable for brokers that do not track them; only the log end offset is then checked."`
+	SessionTimeout config.Duration    `yaml:"session_timeout" reach:"none" default:"45s" min:"1s" max:"30m" doc:"Time after which Kafka reassigns a dead node's partitions (session.timeout.ms). A cluster with a quorum removes the node from the group sooner."`
+	StaticMember   bool               `yaml:"static_member" reach:"none" pernode:"true" default:"true" doc:"Use static membership (group.instance.id), so a node that restarts after a crash gets its partitions back immediately if they have not moved yet. No effect before Kafka 2.4."`
+	Rack           string             `yaml:"rack" reach:"none" pernode:"true" default:"" doc:"This node's rack or zone (client.rack). Brokers with a replica.selector.class then direct fetches to a replica in it."`
+	RateLimit      float64            `yaml:"rate_limit" reach:"none" pernode:"true" default:"0" min:"0" doc:"Maximum records per second on each node. 0 means no limit."`
+	Fetch          FetchConfig        `yaml:"fetch" reach:"none" pernode:"true" doc:"Fetch limits."`
+	TLS            TLSConfig          `yaml:"tls" reach:"none" pernode:"true" doc:"Encryption."`
+	SASL           SASLConfig         `yaml:"sasl" reach:"none" pernode:"true" doc:"Authentication."`
 }
 
 // FetchConfig limits the read-ahead.

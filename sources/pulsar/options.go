@@ -23,21 +23,21 @@ import (
 
 // Config is the section source.pulsar of a stream's configuration. Package config explains the tags.
 type Config struct {
-	URL          string             `yaml:"url" required:"set the service URL of a broker or proxy" example:"pulsar://localhost:6650" doc:"Service URL: pulsar://host:6650, or pulsar+ssl://host:6651 for TLS. Separate several hosts with commas."`
-	ListenerName string             `yaml:"listener_name" default:"" doc:"Advertised listener whose addresses the brokers return in lookups (listenerName). If empty, they choose it."`
-	Namespace    string             `yaml:"namespace" default:"public/default" doc:"Tenant and namespace of topics_regex, and of topics given by their short name."`
-	Topics       []string           `yaml:"topics" example:"[orders]" doc:"Topics to read, such as orders or persistent://tenant/namespace/orders."`
-	TopicsRegex  string             `yaml:"topics_regex" default:"" doc:"Alternative to topics: an unanchored regular expression (RE2) for the short names in namespace."`
-	Partitions   map[string][]int32 `yaml:"partitions" example:"#{orders: [0, 2]}" doc:"The partitions to read, by the short name of their topic. All partitions of other topics are read."`
-	Subscription string             `yaml:"subscription" default:"" example:"twgd" doc:"Exclusive subscription that retains messages until raw, or the sink of a stream without raw, has stored them. If empty, twgd is a reader, and only the topic's retention policy keeps messages."`
-	KeyValue     string             `yaml:"key_value" default:"whole" enum:"whole|split" doc:"Form of KEY_VALUE messages, and of Avro values with a read offset. whole: the record has the message's own key and payload, which its schema does not decode. split: it has the key and the value inside them. The default is split in version 2, and in a stream that decodes by Pulsar's schemas and has no sink that takes bytes."`
-	Prefetch     int                `yaml:"prefetch" default:"1000" min:"1" max:"100000" doc:"Maximum messages requested ahead for each partition (receiverQueueSize). Fewer are requested if they would exceed the stream's memory budget."`
-	Discover     config.Duration    `yaml:"discover" default:"30s" min:"100ms" max:"24h" doc:"How often to look for new partitions and matching topics."`
-	RateLimit    int                `yaml:"rate_limit" default:"0" min:"0" doc:"Maximum records per second on each node. 0 means no limit."`
-	Token        string             `yaml:"token" default:"" secret:"true" doc:"Authentication token (JWT)."`
-	TokenFile    string             `yaml:"token_file" default:"" doc:"Alternative to token: a file that is reread whenever the broker asks for the token."`
-	OAuth2       OAuth2Config       `yaml:"oauth2" doc:"Alternative to token: the OAuth 2.0 client credentials flow."`
-	TLS          TLSConfig          `yaml:"tls" doc:"Certificates for a pulsar+ssl URL."`
+	URL          string             `yaml:"url" reach:"none" origin:"true" login:"url" required:"set the service URL of a broker or proxy" example:"pulsar://localhost:6650" doc:"Service URL: pulsar://host:6650, or pulsar+ssl://host:6651 for TLS. Separate several hosts with commas."`
+	ListenerName string             `yaml:"listener_name" reach:"none" pernode:"true" default:"" doc:"Advertised listener whose addresses the brokers return in lookups (listenerName). If empty, they choose it."`
+	Namespace    string             `yaml:"namespace" reach:"new_records" default:"public/default" doc:"Tenant and namespace of topics_regex, and of topics given by their short name."`
+	Topics       []string           `yaml:"topics" reach:"new_records" origin:"true" example:"[orders]" doc:"Topics to read, such as orders or persistent://tenant/namespace/orders."`
+	TopicsRegex  string             `yaml:"topics_regex" reach:"new_records" origin:"true" default:"" doc:"Alternative to topics: an unanchored regular expression (RE2) for the short names in namespace."`
+	Partitions   map[string][]int32 `yaml:"partitions" reach:"none" pernode:"true" example:"#{orders: [0, 2]}" doc:"The partitions to read, by the short name of their topic. All partitions of other topics are read."`
+	Subscription string             `yaml:"subscription" reach:"none" default:"" example:"twgd" doc:"Exclusive subscription that retains messages until raw, or the sink of a stream without raw, has stored them. If empty, twgd is a reader, and only the topic's retention policy keeps messages."`
+	KeyValue     string             `yaml:"key_value" reach:"new_rows" default:"whole" enum:"whole|split" doc:"Form of KEY_VALUE messages, and of Avro values with a read offset. whole: the record has the message's own key and payload, which its schema does not decode. split: it has the key and the value inside them. The default is split in version 2, and in a stream that decodes by Pulsar's schemas and has no sink that takes bytes."`
+	Prefetch     int                `yaml:"prefetch" reach:"none" default:"1000" min:"1" max:"100000" doc:"Maximum messages requested ahead for each partition (receiverQueueSize). Fewer are requested if they would exceed the stream's memory budget."`
+	Discover     config.Duration    `yaml:"discover" reach:"none" default:"30s" min:"100ms" max:"24h" doc:"How often to look for new partitions and matching topics."`
+	RateLimit    int                `yaml:"rate_limit" reach:"none" pernode:"true" default:"0" min:"0" doc:"Maximum records per second on each node. 0 means no limit."`
+	Token        string             `yaml:"token" reach:"none" pernode:"true" login:"true" default:"" secret:"true" doc:"Authentication token (JWT)."`
+	TokenFile    string             `yaml:"token_file" reach:"none" pernode:"true" login:"true" default:"" doc:"Alternative to token: a file that is reread whenever the broker asks for the token."`
+	OAuth2       OAuth2Config       `yaml:"oauth2" reach:"none" pernode:"true" login:"true" doc:"Alternative to token: the OAuth 2.0 client credentials flow."`
+	TLS          TLSConfig          `yaml:"tls" reach:"none" pernode:"true" doc:"Certificates for a pulsar+ssl URL."`
 }
 
 // OAuth2Config configures the client credentials flow.

@@ -22,38 +22,38 @@ import (
 
 // Config is the section source.rest of a stream's configuration. Package config explains the tags.
 type Config struct {
-	URL          string          `yaml:"url" required:"set the URL of the first page" secret:"true" example:"https://api.example.com/orders" doc:"URL of the first page, with any fixed parameters such as the page size. {watermark} and {page} are replaced."`
-	Records      string          `yaml:"records" default:"" example:"data" doc:"Path of the array of records in a response, such as data or result.items. If empty, the response is the array."`
-	OmitsEmpty   bool            `yaml:"omits_empty" default:"false" doc:"Set to true if the API leaves out that array when a page is empty, or ends the list with null. Otherwise such a response is an error."`
-	Pages        string          `yaml:"pages" default:"link" enum:"link|cursor|offset|number|watermark" doc:"How to request the next page: by a link, a token from the response, the number of records read, the page number, or the highest watermark."`
-	Next         string          `yaml:"next" default:"" doc:"Path of the next page's token (pages: cursor) or URL (pages: link) in a response. If empty, links come from the Link header."`
-	Param        string          `yaml:"param" default:"" doc:"Query parameter for the token, the offset or the page number. If empty, cursor, offset or page is used, unless url or body has {page}."`
-	More         string          `yaml:"more" default:"" doc:"Path of a boolean in a response that is false on the last page, such as has_more."`
-	TrustPaging  bool            `yaml:"trust_paging" default:"false" doc:"Set to true to accept the end of the list although the response shows more records, for example in has_more or total. Otherwise that blocks the stream."`
-	TrustOrder   bool            `yaml:"trust_order" default:"false" doc:"Set to true to request no earlier page again. Otherwise twgd checks that offsets and page numbers have not shifted and, without watermark, that the list grows at its end."`
-	IgnoreErrors bool            `yaml:"ignore_errors" default:"false" doc:"Set to true to accept a page with records that reports a failure in a field such as ok, status, error or errcode, or an empty page with unusual fields. Otherwise it is requested again. A failure without records is never accepted."`
-	Delta        DeltaConfig     `yaml:"delta" doc:"Makes each poll continue with a link or token from the last page of the previous one."`
-	Watermark    WatermarkConfig `yaml:"watermark" doc:"Makes each poll ask only for records at or after the highest value of a field. It can be combined with any kind of pages."`
-	ID           string          `yaml:"id" default:"" doc:"Path of a field that identifies a record when a page is read again. If empty, the record's bytes identify it."`
-	OnExpired    string          `yaml:"on_expired" default:"stop" enum:"stop|restart" doc:"What to do when a page other than the first gets status 400, 404 or 410, or the list has shifted too far: block, or restart at the first page and store records again."`
-	Poll         config.Duration `yaml:"poll" default:"10s" min:"10ms" max:"24h" doc:"Pause after the last page."`
-	Timeout      config.Duration `yaml:"timeout" default:"1m" min:"100ms" max:"1h" doc:"Time allowed for a request and its response."`
-	MaxResponse  config.Size     `yaml:"max_response" default:"16MiB" min:"1KiB" max:"64MiB" doc:"Largest response body after decompression. A larger one blocks the stream."`
-	Topic        string          `yaml:"topic" default:"" pattern:"^([A-Za-z0-9_][A-Za-z0-9._-]{0,248})?$" form:"up to 249 letters, digits, dots, hyphens and underscores" doc:"Topic of the records. If empty, the stream's name is used."`
-	Key          string          `yaml:"key" default:"" doc:"Top-level field that becomes the record key, which twgd forget --key selects by."`
-	RateLimit    float64         `yaml:"rate_limit" default:"0" min:"0" doc:"Maximum records per second. 0 means no limit."`
+	URL          string          `yaml:"url" reach:"none" origin:"true" login:"url" required:"set the URL of the first page" secret:"true" example:"https://api.example.com/orders" doc:"URL of the first page, with any fixed parameters such as the page size. {watermark} and {page} are replaced."`
+	Records      string          `yaml:"records" reach:"new_rows" default:"" example:"data" doc:"Path of the array of records in a response, such as data or result.items. If empty, the response is the array."`
+	OmitsEmpty   bool            `yaml:"omits_empty" reach:"new_records" default:"false" doc:"Set to true if the API leaves out that array when a page is empty, or ends the list with null. Otherwise such a response is an error."`
+	Pages        string          `yaml:"pages" reach:"new_records" default:"link" enum:"link|cursor|offset|number|watermark" doc:"How to request the next page: by a link, a token from the response, the number of records read, the page number, or the highest watermark."`
+	Next         string          `yaml:"next" reach:"new_records" default:"" doc:"Path of the next page's token (pages: cursor) or URL (pages: link) in a response. If empty, links come from the Link header."`
+	Param        string          `yaml:"param" reach:"new_records" default:"" doc:"Query parameter for the token, the offset or the page number. If empty, cursor, offset or page is used, unless url or body has {page}."`
+	More         string          `yaml:"more" reach:"new_records" default:"" doc:"Path of a boolean in a response that is false on the last page, such as has_more."`
+	TrustPaging  bool            `yaml:"trust_paging" reach:"new_records" default:"false" doc:"Set to true to accept the end of the list although the response shows more records, for example in has_more or total. Otherwise that blocks the stream."`
+	TrustOrder   bool            `yaml:"trust_order" reach:"new_records" default:"false" doc:"Set to true to request no earlier page again. Otherwise twgd checks that offsets and page numbers have not shifted and, without watermark, that the list grows at its end."`
+	IgnoreErrors bool            `yaml:"ignore_errors" reach:"new_records" default:"false" doc:"Set to true to accept a page with records that reports a failure in a field such as ok, status, error or errcode, or an empty page with unusual fields. Otherwise it is requested again. A failure without records is never accepted."`
+	Delta        DeltaConfig     `yaml:"delta" reach:"new_records" doc:"Makes each poll continue with a link or token from the last page of the previous one."`
+	Watermark    WatermarkConfig `yaml:"watermark" reach:"new_records" doc:"Makes each poll ask only for records at or after the highest value of a field. It can be combined with any kind of pages."`
+	ID           string          `yaml:"id" reach:"new_records" default:"" doc:"Path of a field that identifies a record when a page is read again. If empty, the record's bytes identify it."`
+	OnExpired    string          `yaml:"on_expired" reach:"new_records" default:"stop" enum:"stop|restart" doc:"What to do when a page other than the first gets status 400, 404 or 410, or the list has shifted too far: block, or restart at the first page and store records again."`
+	Poll         config.Duration `yaml:"poll" reach:"none" default:"10s" min:"10ms" max:"24h" doc:"Pause after the last page."`
+	Timeout      config.Duration `yaml:"timeout" reach:"none" default:"1m" min:"100ms" max:"1h" doc:"Time allowed for a request and its response."`
+	MaxResponse  config.Size     `yaml:"max_response" reach:"none" default:"16MiB" min:"1KiB" max:"64MiB" doc:"Largest response body after decompression. A larger one blocks the stream."`
+	Topic        string          `yaml:"topic" reach:"new_rows" default:"" pattern:"^([A-Za-z0-9_][A-Za-z0-9._-]{0,248})?$" form:"up to 249 letters, digits, dots, hyphens and underscores" doc:"Topic of the records. If empty, the stream's name is used."`
+	Key          string          `yaml:"key" reach:"new_rows" default:"" doc:"Top-level field that becomes the record key, which twgd forget --key selects by."`
+	RateLimit    float64         `yaml:"rate_limit" reach:"none" pernode:"true" default:"0" min:"0" doc:"Maximum records per second. 0 means no limit."`
 
-	Token    string             `yaml:"token" default:"" secret:"true" doc:"Bearer token."`
-	User     string             `yaml:"user" default:"" doc:"User for basic authentication."`
-	Password string             `yaml:"password" default:"" secret:"true" doc:"Password for basic authentication."`
-	OAuth2   oauth.Config       `yaml:"oauth2" doc:"The OAuth 2.0 client credentials flow."`
-	Headers  []webclient.Header `yaml:"headers" doc:"Additional request headers, such as an API key."`
-	TLS      webclient.TLS      `yaml:"tls" doc:"Certificates for an https URL."`
+	Token    string             `yaml:"token" reach:"none" pernode:"true" login:"true" default:"" secret:"true" doc:"Bearer token."`
+	User     string             `yaml:"user" reach:"none" pernode:"true" login:"user" default:"" doc:"User for basic authentication."`
+	Password string             `yaml:"password" reach:"none" pernode:"true" login:"true" default:"" secret:"true" doc:"Password for basic authentication."`
+	OAuth2   oauth.Config       `yaml:"oauth2" reach:"none" pernode:"true" login:"true" doc:"The OAuth 2.0 client credentials flow."`
+	Headers  []webclient.Header `yaml:"headers" reach:"new_rows" opaque:"true" doc:"Additional request headers, such as an API key."`
+	TLS      webclient.TLS      `yaml:"tls" reach:"none" pernode:"true" doc:"Certificates for an https URL."`
 
-	Body       string `yaml:"body" default:"" secret:"true" doc:"JSON to send with POST, in which {watermark} and {page} are replaced. If empty, requests use GET."`
-	LastRecord string `yaml:"last_record" default:"" doc:"With pages: cursor, the path of the token in a page's last record, such as id. Alternative to next."`
-	FirstPage  string `yaml:"first_page" default:"" doc:"The number or token to send for the first page. If empty, pages: number starts at 1, and pages: cursor sends none."`
-	Done       string `yaml:"done" default:"" doc:"Path of a boolean in a response that is true on the last page, such as end_of_stream. Alternative to more."`
+	Body       string `yaml:"body" reach:"new_records" opaque:"true" default:"" secret:"true" doc:"JSON to send with POST, in which {watermark} and {page} are replaced. If empty, requests use GET."`
+	LastRecord string `yaml:"last_record" reach:"new_records" default:"" doc:"With pages: cursor, the path of the token in a page's last record, such as id. Alternative to next."`
+	FirstPage  string `yaml:"first_page" reach:"new_records" default:"" doc:"The number or token to send for the first page. If empty, pages: number starts at 1, and pages: cursor sends none."`
+	Done       string `yaml:"done" reach:"new_records" default:"" doc:"Path of a boolean in a response that is true on the last page, such as end_of_stream. Alternative to more."`
 }
 
 // WatermarkConfig configures incremental polling.

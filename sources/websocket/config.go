@@ -22,23 +22,23 @@ import (
 
 // Config is the section source.websocket of a stream's configuration. Package config explains the tags.
 type Config struct {
-	URL         string          `yaml:"url" required:"set the URL of the feed" secret:"true" example:"wss://feed.example.com" doc:"URL of the feed: wss:// or ws://."`
-	Subprotocol string          `yaml:"subprotocol" default:"" pattern:"^[A-Za-z0-9._+-]*$" form:"letters, digits and . _ + -" doc:"Subprotocol to request."`
-	Login       string          `yaml:"login" default:"" secret:"true" doc:"Text message to send first on each connection."`
-	Subscribe   string          `yaml:"subscribe" default:"" secret:"true" empty:"allowed" doc:"Text message to send after login."`
-	Resume      ResumeConfig    `yaml:"resume" doc:"How the feed continues after the last stored message."`
-	AcceptLoss  bool            `yaml:"accept_loss" default:"false" example:"true" doc:"Accepts that messages are lost while twgd is disconnected; each loss is recorded as a gap. Required without resume. With resume, it applies when the token has expired."`
-	Keepalive   KeepaliveConfig `yaml:"keepalive" doc:"Detection of dead connections."`
-	MaxMessage  config.Size     `yaml:"max_message" default:"16MiB" min:"1KiB" max:"64MiB" doc:"Largest message. A larger one blocks a feed that can resume, and is otherwise recorded as a gap."`
-	Topic       string          `yaml:"topic" default:"" pattern:"^([A-Za-z0-9_][A-Za-z0-9._-]{0,248})?$" form:"up to 249 letters, digits, dots, hyphens and underscores" doc:"Topic of the messages. If empty, the stream's name is used."`
-	Key         string          `yaml:"key" default:"" doc:"Top-level field of a JSON message that becomes the record key, which twgd forget --key selects by."`
+	URL         string          `yaml:"url" reach:"none" origin:"true" login:"url" required:"set the URL of the feed" secret:"true" example:"wss://feed.example.com" doc:"URL of the feed: wss:// or ws://."`
+	Subprotocol string          `yaml:"subprotocol" reach:"none" default:"" pattern:"^[A-Za-z0-9._+-]*$" form:"letters, digits and . _ + -" doc:"Subprotocol to request."`
+	Login       string          `yaml:"login" reach:"none" default:"" secret:"true" doc:"Text message to send first on each connection."`
+	Subscribe   string          `yaml:"subscribe" reach:"new_records" opaque:"true" default:"" secret:"true" empty:"allowed" doc:"Text message to send after login."`
+	Resume      ResumeConfig    `yaml:"resume" reach:"new_records" opaque:"true" doc:"How the feed continues after the last stored message."`
+	AcceptLoss  bool            `yaml:"accept_loss" reach:"new_records" default:"false" example:"true" doc:"Accepts that messages are lost while twgd is disconnected; each loss is recorded as a gap. Required without resume. With resume, it applies when the token has expired."`
+	Keepalive   KeepaliveConfig `yaml:"keepalive" reach:"none" doc:"Detection of dead connections."`
+	MaxMessage  config.Size     `yaml:"max_message" reach:"none" default:"16MiB" min:"1KiB" max:"64MiB" doc:"Largest message. A larger one blocks a feed that can resume, and is otherwise recorded as a gap."`
+	Topic       string          `yaml:"topic" reach:"new_rows" default:"" pattern:"^([A-Za-z0-9_][A-Za-z0-9._-]{0,248})?$" form:"up to 249 letters, digits, dots, hyphens and underscores" doc:"Topic of the messages. If empty, the stream's name is used."`
+	Key         string          `yaml:"key" reach:"new_rows" default:"" doc:"Top-level field of a JSON message that becomes the record key, which twgd forget --key selects by."`
 
-	Token    string             `yaml:"token" default:"" secret:"true" doc:"Bearer token for the handshake."`
-	User     string             `yaml:"user" default:"" doc:"User for basic authentication in the handshake."`
-	Password string             `yaml:"password" default:"" secret:"true" doc:"Password of that user."`
-	OAuth2   oauth.Config       `yaml:"oauth2" doc:"Obtains the bearer token with the OAuth 2.0 client credentials flow."`
-	Headers  []webclient.Header `yaml:"headers" doc:"Additional handshake headers, such as Origin or an API key."`
-	TLS      webclient.TLS      `yaml:"tls" doc:"Certificates for a wss URL."`
+	Token    string             `yaml:"token" reach:"none" pernode:"true" login:"true" default:"" secret:"true" doc:"Bearer token for the handshake."`
+	User     string             `yaml:"user" reach:"none" pernode:"true" login:"user" default:"" doc:"User for basic authentication in the handshake."`
+	Password string             `yaml:"password" reach:"none" pernode:"true" login:"true" default:"" secret:"true" doc:"Password of that user."`
+	OAuth2   oauth.Config       `yaml:"oauth2" reach:"none" pernode:"true" login:"true" doc:"Obtains the bearer token with the OAuth 2.0 client credentials flow."`
+	Headers  []webclient.Header `yaml:"headers" reach:"new_rows" opaque:"true" doc:"Additional handshake headers, such as Origin or an API key."`
+	TLS      webclient.TLS      `yaml:"tls" reach:"none" pernode:"true" doc:"Certificates for a wss URL."`
 }
 
 // ResumeConfig says where a message has its resume token, and how to send that back.

@@ -54,7 +54,8 @@ func (p *Program) AddSource(name, doc string, newConfig func() sources.Config) e
 //
 // Some option names have a meaning for reloads. A change of to, table or rows is refused, because the sink's progress
 // belongs to its destination. A change below roll or batch takes effect through [sinks.Config.CommitAt], while the
-// sink stays open. Any other change restarts the stream.
+// sink stays open. Any other change restarts the stream. An option can declare this in tags instead; see
+// docs/internals/writing-connectors.md.
 func (p *Program) AddSink(name, doc string, newConfig func() sinks.Config) error {
 	return p.add("sink", config.Kind{Name: name, Doc: doc, New: func() any { return newConfig() }})
 }
@@ -80,7 +81,7 @@ func (p *Program) check(what string, k config.Kind) error {
 	case what == "sink" && isSinkKey(k.Name):
 		return errors.New("every sink has a key of this name; choose another")
 	}
-	return checkOptions(k)
+	return checkOptions(what, k)
 }
 
 // isSinkKey reports whether all sinks have this key. The key of a sink's kind is in the same mapping.
@@ -90,7 +91,7 @@ func isSinkKey(name string) bool {
 }
 
 // checkOptions turns the panics with which package config reports an unusable struct into errors.
-func checkOptions(k config.Kind) (err error) {
+func checkOptions(what string, k config.Kind) (err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
 			err = fmt.Errorf("its options are unusable: %v", cause)
@@ -100,7 +101,7 @@ func checkOptions(k config.Kind) (err error) {
 	if v := reflect.ValueOf(options); v.Kind() != reflect.Pointer || v.Elem().Kind() != reflect.Struct {
 		return fmt.Errorf("its function must return a non-nil pointer to a struct, not %T", options)
 	}
-	config.Format{File: options}.Schema()
+	k.MustFit(what)
 	return nil
 }
 

@@ -20,7 +20,7 @@ import (
 type Config struct {
 	Region   string `yaml:"region" default:"" pattern:"^[a-z0-9-]*$" form:"a region such as eu-central-1" example:"#eu-central-1" doc:"AWS region. If empty, AWS_REGION or the profile's region is used."`
 	Endpoint string `yaml:"endpoint" default:"" pattern:"^(https?://.+)?$" form:"http://… or https://…" doc:"Service URL, such as a VPC endpoint. If empty, AWS_ENDPOINT_URL or the region's public endpoint is used."`
-	Profile  string `yaml:"profile" default:"" doc:"Profile in the shared AWS configuration. If empty, the default credential chain is used."`
+	Profile  string `yaml:"profile" pernode:"true" default:"" doc:"Profile in the shared AWS configuration. If empty, the default credential chain is used."`
 	Role     string `yaml:"role" default:"" pattern:"^(arn:.+)?$" form:"an ARN" doc:"ARN of an IAM role to assume."`
 }
 

@@ -23,7 +23,7 @@ type Config struct {
 	Table       string           `yaml:"table" default:"{topic}" pattern:"^([a-z0-9_]|\\{(topic|topic_id|stream)\\})+$" form:"lower-case letters, digits, _, {topic}, {topic_id} and {stream}" doc:"Name of each topic's table."`
 	RenameTopic *topicname.Rules `yaml:"rename_topic" example:"#" doc:"Rules that change what {topic} stands for, applied in order."`
 	Manage      bool             `yaml:"manage" default:"true" doc:"Create tables, and add and widen their columns. If false, a table must exist, and only its partitions are changed."`
-	UseTypes    bool             `yaml:"use_types" default:"false" doc:"Give an inferred column the type that it already has in the table. Needs decode.value.infer_from_tables, the default in version 2."`
+	UseTypes    bool             `yaml:"use_types" since:"0.6.0" default:"false" doc:"Give an inferred column the type that it already has in the table. Needs decode.value.infer_from_tables, the default in version 2."`
 	CatalogID   string           `yaml:"catalog_id" default:"" doc:"ID of the AWS account that owns the catalog. If empty, the caller's account is used."`
 	AWS         awsapi.Config    `yaml:"aws" doc:"Region and credentials. A region in the sink's location is the default."`
 }

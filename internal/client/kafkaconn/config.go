@@ -23,10 +23,10 @@ type TLSConfig struct {
 // SASLConfig configures authentication. It is part of the source's API and must stay comparable.
 type SASLConfig struct {
 	Mechanism  string         `yaml:"mechanism" default:"" enum:"|PLAIN|SCRAM-SHA-256|SCRAM-SHA-512|OAUTHBEARER|AWS_MSK_IAM|GSSAPI" doc:"SASL mechanism. Empty disables SASL."`
-	Username   string         `yaml:"username" default:"" doc:"SASL user name. For GSSAPI, the principal, such as twgd@EXAMPLE.COM."`
-	Password   string         `yaml:"password" default:"" secret:"true" doc:"SASL password. Prefer a file reference: ${file:/run/secrets/kafka}."`
-	TokenFile  string         `yaml:"token_file" default:"" doc:"For OAUTHBEARER: a file with the token, reread for each login."`
-	OAuth2     oauth.Config   `yaml:"oauth2" doc:"For OAUTHBEARER, instead of token_file: the client credentials flow."`
+	Username   string         `yaml:"username" login:"user" default:"" doc:"SASL user name. For GSSAPI, the principal, such as twgd@EXAMPLE.COM."`
+	Password   string         `yaml:"password" login:"true" default:"" secret:"true" doc:"SASL password. Prefer a file reference: ${file:/run/secrets/kafka}."`
+	TokenFile  string         `yaml:"token_file" login:"true" default:"" doc:"For OAUTHBEARER: a file with the token, reread for each login."`
+	OAuth2     oauth.Config   `yaml:"oauth2" login:"true" doc:"For OAUTHBEARER, instead of token_file: the client credentials flow."`
 	Extensions string         `yaml:"extensions" default:"" doc:"For OAUTHBEARER: SASL extensions as name=value, separated by commas."`
 	AWSProfile string         `yaml:"aws_profile" default:"" doc:"For AWS_MSK_IAM: a profile of the shared AWS configuration. If empty, the default credential chain is used."`
 	Kerberos   KerberosConfig `yaml:"kerberos" doc:"For GSSAPI. The files are reread for each login."`

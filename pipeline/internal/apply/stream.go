@@ -39,6 +39,7 @@ type Config struct {
 	Decode     *schema.Config
 	Window     int64 // offsets that are read together
 	Sinks      []SinkConfig
+	Keys       change.Keys
 	Parts
 }
 
@@ -101,9 +102,9 @@ func (s *Config) Changes(bucket objstore.Bucket) change.Store {
 func (s *Config) StoredFacts(ctx context.Context, bucket objstore.Bucket, derived Tables) (*change.Facts, []change.Finding, error) {
 	settings := s.Settings(derived)
 	states, err := s.Changes(bucket).Load(ctx, settings)
-	f := &change.Facts{NoRaw: s.Sole, Forward: change.Forward{Settings: settings[change.WholeStream], State: states[change.WholeStream]}}
+	f := &change.Facts{NoRaw: s.Sole, Forward: change.Forward{Settings: settings[change.WholeStream], Keys: s.Keys, State: states[change.WholeStream]}}
 	for _, c := range s.Sinks {
-		k := change.Sink{Name: c.Name, Typed: c.Options.Typed(), Settings: settings[c.Name], State: states[c.Name]}
+		k := change.Sink{Name: c.Name, Typed: c.Options.Typed(), Settings: settings[c.Name], Keys: s.Keys.Sinks[c.Name], State: states[c.Name]}
 		k.Keeps = ability.RowRetention(c.Options)
 		k.Rename = ability.OverridesOf(c.Options).Rename
 		if err == nil {

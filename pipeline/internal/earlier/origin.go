@@ -7,11 +7,9 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/sources"
 )
-
-// originOptions are the options of sources that say where their records come from.
-var originOptions = []string{"from", "url", "listen", "path", "queue", "address", "table", "topics", "topics_regex", "slot", "include"}
 
 // OriginKey names the object that has a stream's Origin.
 func OriginKey(stream string) string { return stream + "/_origin" }
@@ -24,8 +22,9 @@ func Origin(kind string, source sources.Config) []byte {
 	}
 	parts := []string{kind}
 	for i := range options.NumField() {
-		key := options.Type().Field(i).Tag.Get("yaml")
-		if !slices.Contains(originOptions, key) || options.Field(i).IsZero() {
+		field := options.Type().Field(i)
+		key := field.Tag.Get("yaml")
+		if key == "" || !config.OptionsOf("source").Field(field).Origin || options.Field(i).IsZero() {
 			continue
 		}
 		value := fmt.Sprint(options.Field(i))

@@ -23,15 +23,15 @@ import (
 
 // Config is the section registries[].apicurio. Package config explains the tags.
 type Config struct {
-	URL     string `yaml:"url" required:"set the registry URL" form:"http(s)://…/apis/registry/v2 or v3" pattern:"^https?://[^/].*/v[23]/?$" example:"http://localhost:8080/apis/registry/v2" doc:"URL of the registry's own API, as in the producers' apicurio.registry.url."`
+	URL     string `yaml:"url" login:"url" required:"set the registry URL" form:"http(s)://…/apis/registry/v2 or v3" pattern:"^https?://[^/].*/v[23]/?$" example:"http://localhost:8080/apis/registry/v2" doc:"URL of the registry's own API, as in the producers' apicurio.registry.url."`
 	IDs     string `yaml:"ids" default:"global" enum:"global|content" doc:"Kind of id in the records, as in the producers' apicurio.registry.use-id. Serializers of version 3 default to content."`
 	IDBytes int    `yaml:"id_bytes" default:"8" min:"4" max:"8" doc:"Size of an id in the value: 4 or 8. Serializers of version 3 default to 4."`
 
-	User     string              `yaml:"user" default:"" doc:"User for basic authentication."`
-	Password config.Secret       `yaml:"password" default:"" secret:"true" doc:"Password for basic authentication. Prefer ${file:/run/secrets/registry}."`
-	Token    config.Secret       `yaml:"token" default:"" secret:"true" doc:"Bearer token."`
-	OAuth2   oauth.Config        `yaml:"oauth2" doc:"OAuth 2.0 client credentials. Alternative to user and token."`
-	TLS      confluent.TLSConfig `yaml:"tls" doc:"TLS settings for an https URL."`
+	User     string              `yaml:"user" pernode:"true" login:"user" default:"" doc:"User for basic authentication."`
+	Password config.Secret       `yaml:"password" pernode:"true" login:"true" default:"" secret:"true" doc:"Password for basic authentication. Prefer ${file:/run/secrets/registry}."`
+	Token    config.Secret       `yaml:"token" pernode:"true" login:"true" default:"" secret:"true" doc:"Bearer token."`
+	OAuth2   oauth.Config        `yaml:"oauth2" pernode:"true" login:"true" doc:"OAuth 2.0 client credentials. Alternative to user and token."`
+	TLS      confluent.TLSConfig `yaml:"tls" pernode:"true" doc:"TLS settings for an https URL."`
 }
 
 func (c *Config) access() registryhttp.Access {

@@ -23,12 +23,12 @@ import (
 // Config is the section registries[].confluent. Package config explains the tags.
 type Config struct {
 	URLs     []string      `yaml:"urls" required:"set the registry URL" form:"http://… or https://…" pattern:"^https?://[^/]" example:"[\"http://localhost:8081\"]" doc:"Registry URLs, tried in order."`
-	User     string        `yaml:"user" default:"" doc:"User for basic authentication; the API key in Confluent Cloud."`
-	Password config.Secret `yaml:"password" default:"" secret:"true" doc:"Password for basic authentication. Prefer ${file:/run/secrets/registry}."`
-	Token    config.Secret `yaml:"token" default:"" secret:"true" doc:"Bearer token. Alternative to user and password."`
-	TLS      TLSConfig     `yaml:"tls" doc:"TLS settings for https URLs."`
+	User     string        `yaml:"user" pernode:"true" login:"user" default:"" doc:"User for basic authentication; the API key in Confluent Cloud."`
+	Password config.Secret `yaml:"password" pernode:"true" login:"true" default:"" secret:"true" doc:"Password for basic authentication. Prefer ${file:/run/secrets/registry}."`
+	Token    config.Secret `yaml:"token" pernode:"true" login:"true" default:"" secret:"true" doc:"Bearer token. Alternative to user and password."`
+	TLS      TLSConfig     `yaml:"tls" pernode:"true" doc:"TLS settings for https URLs."`
 
-	OAuth2         oauth.Config `yaml:"oauth2" doc:"OAuth 2.0 client credentials. Alternative to user and token."`
+	OAuth2         oauth.Config `yaml:"oauth2" pernode:"true" login:"true" doc:"OAuth 2.0 client credentials. Alternative to user and token."`
 	LogicalCluster string       `yaml:"logical_cluster" default:"" pattern:"^[!-~]*$" form:"an id such as lsrc-abc123" doc:"Id of the registry, for OAuth in Confluent Cloud."`
 	IdentityPool   string       `yaml:"identity_pool" default:"" pattern:"^[!-~]*$" form:"an id such as pool-abcd" doc:"Id of the identity pool, for OAuth in Confluent Cloud."`
 	Indexes        string       `yaml:"indexes" default:"zigzag" enum:"zigzag|unsigned" doc:"Encoding of Protobuf message indexes. unsigned: for Python producers with use.deprecated.format."`

@@ -150,9 +150,9 @@ func (s *Sink) layout(shape *column.Shape) *Layout {
 
 // BatchConfig says when collected rows are sent.
 type BatchConfig struct {
-	Rows  int             `yaml:"rows" default:"100000" min:"1" max:"10000000" doc:"Number of rows."`
-	Bytes config.Size     `yaml:"bytes" default:"8MiB" min:"1KiB" max:"1GiB" doc:"Size of the Arrow data."`
-	Age   config.Duration `yaml:"age" default:"200ms" min:"1ms" max:"1h" doc:"Time since the first record. If uploads are slow, it grows to ten times their duration, up to 1s."`
+	Rows  int             `yaml:"rows" reload:"live" default:"100000" min:"1" max:"10000000" doc:"Number of rows."`
+	Bytes config.Size     `yaml:"bytes" reload:"live" default:"8MiB" min:"1KiB" max:"1GiB" doc:"Size of the Arrow data."`
+	Age   config.Duration `yaml:"age" reload:"live" default:"200ms" min:"1ms" max:"1h" doc:"Time since the first record. If uploads are slow, it grows to ten times their duration, up to 1s."`
 }
 
 // Roll returns the limits for sinks.Config.CommitAt.

@@ -59,9 +59,9 @@ type Options struct {
 
 // RollConfig says when a file is closed.
 type RollConfig struct {
-	Bytes config.Size     `yaml:"bytes" default:"128MiB" min:"64KiB" max:"16GiB" doc:"File size."`
-	Rows  int             `yaml:"rows" default:"1000000" min:"1" doc:"Number of rows."`
-	Age   config.Duration `yaml:"age" default:"1m" min:"1s" max:"1d" doc:"Time since the first record."`
+	Bytes config.Size     `yaml:"bytes" reload:"live" default:"128MiB" min:"64KiB" max:"16GiB" doc:"File size."`
+	Rows  int             `yaml:"rows" reload:"live" default:"1000000" min:"1" doc:"Number of rows."`
+	Age   config.Duration `yaml:"age" reload:"live" default:"1m" min:"1s" max:"1d" doc:"Time since the first record."`
 }
 
 // Sink writes files below <stream>/ of a bucket. It closes the bucket.

@@ -63,7 +63,8 @@ type untaggedKeys struct {
 	MaxSize int    `yaml:"max_size"`
 }
 
-func TestUntaggedKeysOfCustomConnectorsAreClassifiedByName(t *testing.T) {
+func TestUntaggedKeysOfCustomConnectorsAreClassifiedByName_Slow(t *testing.T) {
+	t.Parallel()
 	kinds := builtin.Kinds()
 	kinds["source"] = append(kinds["source"], config.Kind{Name: "custom", New: func() any { return new(untaggedSource) }})
 	kinds["sink"] = append(kinds["sink"], config.Kind{Name: "custom", New: func() any { return new(untaggedSink) }})

@@ -127,6 +127,9 @@ func (p *keyProbe) reset(cfg *nodeconfig.Config, key keyPath, sample string) {
 	}
 }
 
+// userKey is the key that the probe puts into maps. It is named like an option, as a user's key may be.
+const userKey = "token"
+
 // set follows a key from v, and creates one element in each list and map on the way.
 func (p *keyProbe) set(v reflect.Value, key keyPath, sample string) {
 	switch v.Kind() {
@@ -137,7 +140,7 @@ func (p *keyProbe) set(v reflect.Value, key keyPath, sample string) {
 		v.Set(reflect.Append(v, p.element(v.Type(), key, sample)))
 	case reflect.Map:
 		v.Set(reflect.MakeMap(v.Type()))
-		v.SetMapIndex(reflect.ValueOf("token"), p.element(v.Type(), key, sample)) // a user's key may be named like an option
+		v.SetMapIndex(reflect.ValueOf(userKey), p.element(v.Type(), key, sample))
 	default:
 		if len(key) > 0 {
 			p.setKey(v, key, sample)
@@ -262,6 +265,9 @@ func (p *keyProbe) settingsRole(edited storedState) string {
 		return "none"
 	}
 	sink := change.Sink{Settings: edited.rows}
+	for _, c := range p.after.Streams[0].Sinks {
+		sink.Keys = change.OfSink.Structs(reflect.TypeOf(c.Options))
+	}
 	if maps.Equal(sink.InEffect(unedited.rows, nil), unedited.rows) { // the edit waits for an apply
 		return "layout"
 	}

@@ -2,46 +2,28 @@ package node
 
 import (
 	"flag"
+	"fmt"
 	"os"
-	"slices"
+	"reflect"
 	"strings"
 	"testing"
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/builtin"
-	"github.com/stream-arrow/twgd/internal/change"
-	"github.com/stream-arrow/twgd/sources"
+	"github.com/stream-arrow/twgd/internal/config"
 )
 
 var update = flag.Bool("update", false, "add new keys to the files in testdata")
 
-// The probe cannot observe these three lists, so they are copies.
-var (
-	originOptions = []string{"from", "url", "listen", "path", "queue", "address", "table", "topics", "topics_regex", "slot", "include"}
-	logins        = []string{"user", "username", "password", "token", "token_file", "oauth2", "sigv4"}
-	laterDefaults = map[string]string{
-		"audit.time_share":             "0",
-		"decode.key.connector":         "",
-		"decode.key.nulls":             "keep",
-		"decode.value.connector":       "",
-		"decode.value.nulls":           "keep",
-		"sinks.iceberg.columns":        "all",
-		"decode.key.debezium_types":    "logical",
-		"decode.value.debezium_types":  "logical",
-		"sinks.iceberg.overrides":      "[]",
-		"sinks.delta.overrides":        "[]",
-		"sinks.iceberg.retain":         "0s",
-		"sinks.delta.retain":           "0s",
-		"sinks.postgres.retain":        "0s",
-		"sinks.heartbeat":              "0s",
-		"sinks.parquet.glue.use_types": "false",
-		"state.retain":                 "0s",
-		"tables.outcomes":              "",
-	}
-)
+// recordedKeys has a line for each built-in key.
+const recordedKeys = "testdata/keys.txt"
 
-func TestRecordedKeysKeepTheirClasses(t *testing.T) {
+func TestRecordedKeysKeepTheirClasses_Slow(t *testing.T) {
+	t.Parallel()
 	probe := newKeyProbe(t, builtin.Kinds())
-	probe.compareWith("testdata/keys.txt", probe.keys())
+	if problems := probe.undeclared(readRecordedKeys(t, recordedKeys)); len(problems) > 0 { // -update must not record such a key
+		t.Fatal(strings.Join(problems, "\n"))
+	}
+	probe.compareWith(recordedKeys, probe.keys())
 }
 
 // compareWith compares keys with their lines in a file. The flag -update adds lines, but never changes one.
@@ -101,39 +83,45 @@ func (p *keyProbe) describe(key keyPath) string {
 
 // declared returns those classes of a key that the probe cannot observe.
 func (p *keyProbe) declared(key keyPath) (words []string) {
-	names := strings.Split(key.String(), ".")
-	reach := change.Unclassified
-	switch {
-	case names[0] != "streams" || len(names) == 1:
-	case names[1] == "source":
-		if len(names) > 3 {
-			reach = change.ReachOf(change.OfSource, names[3])
-			_, described := key[2].kind.New().(sources.Described)
-			if described && slices.Contains(originOptions, names[3]) {
-				words = append(words, "origin")
-			}
-		}
-	case names[1] == "sinks":
-		if len(names) > 3 {
-			reach = change.ReachOf(change.OfSink, names[3])
-		} else if len(names) == 3 && key[2].kind == nil {
-			reach = change.ReachOf(change.OfSink, names[2])
-		}
-	case names[1] == "decode":
-		if len(names) > 2 {
-			reach = change.ReachOf(change.OfDecode, names[min(len(names)-1, 3)])
-		}
-	default:
-		reach = change.ReachOf(change.OfStream, names[1])
+	k := p.lookUp(key)
+	if k.Reach != config.Unclassified {
+		words = append(words, "reach="+reachNames[k.Reach])
 	}
-	if reach != change.Unclassified {
-		words = slices.Insert(words, 0, "reach="+[]string{"", "none", "planned", "new_records", "new_rows", "source_tables"}[reach])
+	if k.Origin {
+		words = append(words, "origin")
 	}
-	if value, isLater := laterDefaults[strings.Join(names[1:], ".")]; isLater {
-		words = append(words, "later_default="+value)
+	if k.Since != "" {
+		value, _ := k.ShownDefault()
+		words = append(words, fmt.Sprint("later_default=", value))
 	}
-	if slices.Contains(logins, names[len(names)-1]) {
+	if k.IsLogin() {
 		words = append(words, "login")
 	}
 	return words
+}
+
+var reachNames = map[config.Reach]string{
+	config.NoRows: "none", config.Planned: "planned", config.NewRecords: "new_records", config.NewRows: "new_rows", config.SourceTables: "source_tables",
+}
+
+// lookUp returns a key with its class.
+func (p *keyProbe) lookUp(key keyPath) config.Key {
+	k := p.before.Loaded().Root()
+	for i, step := range key {
+		k = k.Below(step.name())
+		if i == len(key)-1 {
+			break
+		}
+		t := step.field.Type
+		if t.Kind() == reflect.Pointer {
+			t = t.Elem()
+		}
+		switch t.Kind() {
+		case reflect.Slice:
+			k = k.Element()
+		case reflect.Map:
+			k = k.Below(userKey)
+		}
+	}
+	return k
 }

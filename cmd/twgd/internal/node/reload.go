@@ -26,32 +26,21 @@ const (
 	impossible     effect = "refused"
 )
 
-// effects are tried in this order, by the path of an option. Everything else of a stream needs it to be
-// closed and opened again.
-var effects = []struct {
-	path *regexp.Regexp
-	effect
-}{
-	{regexp.MustCompile(`^node\.log\.level$`), takesNothing},
-	{regexp.MustCompile(`^version$`), takesNothing}, // the options that it sets are changes of their own
-	{regexp.MustCompile(`^(node|cluster)\.`), takesRestart},
-	{storeLocation, impossible},
-	{regexp.MustCompile(`^streams\[[^]]+\]\.sinks\[[^]]+\]\.\w+\.(to|table|rows)$`), impossible},
-	{regexp.MustCompile(`^streams\[[^]]+\]\.(budget|raw\.flush\.[a-z]+)$`), takesNothing},
-	{regexp.MustCompile(`^streams\[[^]]+\]\.sinks\[[^]]+\]\.(queue|deadline|\w+\.(roll|batch)\.[a-z]+)$`), takesNothing},
-}
-
 // storeLocation is the path of a stream's own store. Its first group is the stream's name.
 var storeLocation = regexp.MustCompile(`^streams\[([^]]+)\]\.(raw|state)\.to$`)
 
 // wholeStream is the path of a stream that was added or removed.
 var wholeStream = regexp.MustCompile(`^streams\[[^]]+\]$`)
 
-func effectOf(path string) effect {
-	for _, e := range effects {
-		if e.path.MatchString(path) {
-			return e.effect
-		}
+// effectOf returns the effect that the class of a changed option declares.
+func effectOf(c config.Change) effect {
+	switch c.Reload {
+	case config.ReloadLive:
+		return takesNothing
+	case config.ReloadNeedsRestart:
+		return takesRestart
+	case config.ReloadRefused:
+		return impossible
 	}
 	return takesReopening
 }
@@ -74,7 +63,7 @@ func (a Change) concerns(s *pipeline.Config) bool {
 // program. The location of a store that was refused may be corrected.
 func judged(changes []config.Change, refused map[string]error) (out []Change, err error) {
 	for _, c := range changes {
-		a := Change{c, effectOf(c.Path)}
+		a := Change{c, effectOf(c)}
 		if wholeStream.MatchString(c.Path) {
 			a.Effect = takesNothing
 		}
@@ -103,7 +92,7 @@ func storeRefused(refusal error) bool {
 
 // changesBetween returns the changes that a reload applies without a restart of the node, or why it is refused.
 func changesBetween(from, to *nodeconfig.Config, refused map[string]error) ([]Change, error) {
-	options := slices.DeleteFunc(config.Compare(from.Loaded(), to.Loaded()), func(c config.Change) bool { return effectOf(c.Path) == takesRestart })
+	options := slices.DeleteFunc(config.Compare(from.Loaded(), to.Loaded()), func(c config.Change) bool { return effectOf(c) == takesRestart })
 	files, err := changedLookups(from, to, refused)
 	if err != nil {
 		return nil, err
@@ -158,7 +147,7 @@ func (n *Node) Reload(load func() (*nodeconfig.Config, error)) (*ReloadResult, e
 	for _, c := range config.Compare(n.cfg.Loaded(), to.Loaded()) {
 		// The chart edits cluster.join whenever it scales, and a running node does not need the new list.
 		scaled := c.Path == "cluster.join" && n.cfg.Node.Reload == nodeconfig.ReloadAuto
-		if effectOf(c.Path) == takesRestart && !scaled {
+		if effectOf(c) == takesRestart && !scaled {
 			changes, waiting = append(changes, Change{c, takesRestart}), append(waiting, c.Path)
 		}
 	}

@@ -22,9 +22,9 @@ import (
 // Config is a whole configuration file, checked and with every default filled in. It does not
 // change after loading.
 type Config struct {
-	Version    int                     `yaml:"version" default:"1" min:"1" max:"2" example:"#2" doc:"Selects the defaults of options that the file does not set. New files should use 2; see docs/reference/version-2.md."`
-	Node       Node                    `yaml:"node" doc:"Settings of this process."`
-	Cluster    cluster.Config          `yaml:"cluster" doc:"Cluster membership."`
+	Version    int                     `yaml:"version" reload:"live" default:"1" min:"1" max:"2" example:"#2" doc:"Selects the defaults of options that the file does not set. New files should use 2; see docs/reference/version-2.md."`
+	Node       Node                    `yaml:"node" reload:"restart" doc:"Settings of this process."`
+	Cluster    cluster.Config          `yaml:"cluster" reload:"restart" doc:"Cluster membership."`
 	Registries []schema.RegistryConfig `yaml:"registries" doc:"Schema registries for streams[].decode. Schemas in use are copied to raw."`
 	Streams    []pipeline.Config       `yaml:"streams" doc:"Streams to run. May be empty if cluster.size is above 0."`
 
@@ -89,7 +89,7 @@ func (n *Node) Notes() []string {
 
 // Log says what is logged and how.
 type Log struct {
-	Level  string `yaml:"level" default:"info" enum:"debug|info|warn|error" doc:"Minimum log level."`
+	Level  string `yaml:"level" reload:"live" default:"info" enum:"debug|info|warn|error" doc:"Minimum log level."`
 	Format string `yaml:"format" default:"text" enum:"text|json" doc:"Log format."`
 }
 

@@ -5,53 +5,17 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"maps"
-	"regexp"
+	"reflect"
 	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/sinks/postgres"
 	pgsource "github.com/stream-arrow/twgd/sources/postgres"
 )
-
-// perNode matches the options of a stream that may differ between the nodes of a cluster. The paths have no list indexes.
-var perNode = regexp.MustCompile(`^(` + strings.Join([]string{
-	// Limits of memory and time.
-	`budget|raw\.flush|quarantine\.budget|sinks\.(queue|deadline|\w+\.(roll|batch))|source\.\w+\.(fetch|rate_limit)`,
-	// The node's own address and share.
-	`source\.\w+\.(listen|rack|partitions|static_member)`,
-	// Connections and logins.
-	`(source|sinks|quarantine|registries)\.[\w.]+\.(brokers|listener_name|tls|sasl|oauth2|user|username|password|token|client_id|profile|\w+_file)`,
-	// Local paths. The quarantine is in the data directory by default.
-	`quarantine\.to|functions\.(wasm|flight)|lookups\.file|decode\.\w+\.import_paths`,
-}, "|") + `)$`)
-
-// laterDefaults has the default of each option that release 0.5.0 lacked, as `twgd config show` prints it. Such an
-// option is left out while it has that value, so that the digests of earlier releases stay valid.
-var laterDefaults = map[string]string{
-	"audit.time_share":             "0",
-	"decode.key.connector":         "",
-	"decode.key.nulls":             "keep",
-	"decode.value.connector":       "",
-	"decode.value.nulls":           "keep",
-	"sinks.iceberg.columns":        "all",
-	"decode.key.debezium_types":    "logical",
-	"decode.value.debezium_types":  "logical",
-	"sinks.iceberg.overrides":      "[]",
-	"sinks.delta.overrides":        "[]",
-	"sinks.iceberg.retain":         "0s",
-	"sinks.delta.retain":           "0s",
-	"sinks.postgres.retain":        "0s",
-	"sinks.heartbeat":              "0s",
-	"sinks.parquet.glue.use_types": "false",
-	"state.retain":                 "0s",
-	"tables.outcomes":              "",
-}
-
-// location matches the options whose URL has connection settings in its query.
-var location = regexp.MustCompile(`^((raw|state|sinks\.\w+)\.to|source\.files\.from)$`)
 
 // Digests returns a hash for each section of each stream, such as "source" or "sinks[db]". They are computed from the
 // effective configuration as `twgd config show` prints it, the contents of attached files and the addresses of databases.
@@ -62,7 +26,10 @@ func (c *Config) Digests() (map[string]map[string]string, error) {
 		return nil, fmt.Errorf("reading the effective configuration: %w", err)
 	}
 	all := map[string]map[string]string{}
-	for i, options := range shown.Streams {
+	streamKey := c.loaded.Root().Below("streams").Element()
+	registryKey := c.loaded.Root().Below("registries").Element()
+	for i, stream := range shown.Streams {
+		options := sharedKeys(streamKey, stream)
 		s, sections := &c.Streams[i], map[string]string{}
 		sinks, _ := options["sinks"].([]any)
 		for j, sink := range sinks {
@@ -78,7 +45,7 @@ func (c *Config) Digests() (map[string]map[string]string, error) {
 		}
 		for j, r := range c.Registries {
 			if s.Decode.UsesRegistry(r.Name) {
-				sections["registries["+r.Name+"]"] = digest("registries", shown.Registries[j])
+				sections["registries["+r.Name+"]"] = digest("registries", sharedKeys(registryKey, shown.Registries[j]))
 			}
 		}
 		all[s.Name] = sections
@@ -110,19 +77,62 @@ func database(dsn string) string {
 }
 
 func digest(path string, value any) string {
-	return fmt.Sprintf("%.12x", sha256.Sum256(appendShared(nil, path, value)))
+	return fmt.Sprintf("%.12x", sha256.Sum256(appendOption(nil, path, value)))
 }
 
-// appendShared appends the parts of an option that all nodes must agree on.
-func appendShared(b []byte, path string, value any) []byte {
-	unset, isLater := laterDefaults[path]
-	if perNode.MatchString(path) || isLater && fmt.Sprint(value) == unset {
-		return b
+// sharedPart returns the part of a key's value that all nodes must agree on, or nil if there is none.
+func sharedPart(key config.Key, value any) any {
+	if key.PerNode == config.ValuePerNode {
+		return nil
 	}
 	switch v := value.(type) {
 	case map[string]any:
+		return sharedKeys(key, v)
+	case []any:
+		elements := make([]any, len(v))
+		for i, element := range v {
+			elements[i] = sharedPart(key.Element(), element)
+		}
+		return elements
+	case string:
+		if key.PerNode == config.QueryPerNode {
+			value, _, _ = strings.Cut(v, "?")
+		}
+	}
+	return value
+}
+
+// sharedKeys is sharedPart for a mapping. It leaves out each key with the tag since that has its default, so that
+// the digests of earlier releases stay valid.
+func sharedKeys(parent config.Key, mapping map[string]any) map[string]any {
+	shared := map[string]any{}
+	for name, value := range mapping {
+		key := parent.Below(name)
+		part := sharedPart(key, value)
+		if !isLaterDefault(key, part) {
+			shared[name] = part
+		}
+	}
+	return shared
+}
+
+// isLaterDefault reports whether a key has the tag since, and the shared part of its value is that of its default.
+func isLaterDefault(key config.Key, part any) bool {
+	if key.Since == "" {
+		return false
+	}
+	byDefault, isShown := key.ShownDefault()
+	return isShown && reflect.DeepEqual(part, sharedPart(key, byDefault))
+}
+
+// appendOption appends a line for each value in the shared part of an option. The paths have no list indexes.
+func appendOption(b []byte, path string, value any) []byte {
+	switch v := value.(type) {
+	case nil:
+		return b
+	case map[string]any:
 		for _, key := range slices.Sorted(maps.Keys(v)) {
-			b = appendShared(b, path+"."+key, v[key])
+			b = appendOption(b, path+"."+key, v[key])
 		}
 		return b
 	case []any:
@@ -130,13 +140,9 @@ func appendShared(b []byte, path string, value any) []byte {
 			break // it is printed as a whole, because an empty list in it differs from an omitted one
 		}
 		for _, element := range v {
-			b = appendShared(b, path, element)
+			b = appendOption(b, path, element)
 		}
 		return b
-	case string:
-		if location.MatchString(path) {
-			value, _, _ = strings.Cut(v, "?")
-		}
 	}
 	return fmt.Appendf(b, "%q=%#v\n", path, value)
 }

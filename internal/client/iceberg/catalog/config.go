@@ -17,12 +17,12 @@ type Config struct {
 	URI               string       `yaml:"uri" required:"set the URL of the Iceberg REST catalog" pattern:"^https?://" form:"http://… or https://…" example:"http://localhost:8181" doc:"Base URL of the REST catalog, without /v1."`
 	Warehouse         string       `yaml:"warehouse" default:"" doc:"Warehouse to select, if the catalog has several."`
 	Service           string       `yaml:"service" default:"auto" enum:"auto|standard|glue|s3tables|unity|biglake|polaris|nessie|seaweedfs" doc:"Product whose rules apply. auto recognizes it from the address and the catalog's settings; set it behind a proxy, and for SeaweedFS."`
-	Token             string       `yaml:"token" default:"" secret:"true" doc:"Bearer token. Prefer a file reference: ${file:/run/secrets/catalog}."`
-	OAuth2            oauth.Config `yaml:"oauth2" doc:"OAuth 2.0 client credentials. Without token_url and issuer_url, the catalog's own token endpoint is used."`
-	SigV4             SigV4Config  `yaml:"sigv4" doc:"AWS request signing, for Glue and S3 Tables."`
+	Token             string       `yaml:"token" pernode:"true" login:"true" default:"" secret:"true" doc:"Bearer token. Prefer a file reference: ${file:/run/secrets/catalog}."`
+	OAuth2            oauth.Config `yaml:"oauth2" pernode:"true" login:"true" doc:"OAuth 2.0 client credentials. Without token_url and issuer_url, the catalog's own token endpoint is used."`
+	SigV4             SigV4Config  `yaml:"sigv4" login:"true" doc:"AWS request signing, for Glue and S3 Tables."`
 	GoogleAuth        bool         `yaml:"google_auth" default:"false" doc:"Authenticate with Google's Application Default Credentials, for BigLake."`
 	Headers           string       `yaml:"headers" default:"" secret:"true" doc:"Headers to send to the catalog, one per line, as in Polaris-Realm: prod."`
-	TLS               TLSConfig    `yaml:"tls" doc:"Certificates for an https:// catalog."`
+	TLS               TLSConfig    `yaml:"tls" pernode:"true" doc:"Certificates for an https:// catalog."`
 	VendedCredentials bool         `yaml:"vended_credentials" default:"true" doc:"Ask the catalog for storage credentials. If it sends none, those of the environment are used."`
 	Storage           string       `yaml:"storage" default:"" example:"#region=eu-central-1" doc:"Settings for the table's bucket, written like the query of a location. They override those from the catalog."`
 }
@@ -31,7 +31,7 @@ type Config struct {
 type SigV4Config struct {
 	Service string `yaml:"service" default:"" doc:"Signing name: glue, s3tables or execute-api. Empty disables signing."`
 	Region  string `yaml:"region" default:"" doc:"AWS region. If empty, AWS_REGION or the profile's region is used."`
-	Profile string `yaml:"profile" default:"" doc:"Profile in the shared AWS configuration. If empty, the default credential chain is used."`
+	Profile string `yaml:"profile" pernode:"true" default:"" doc:"Profile in the shared AWS configuration. If empty, the default credential chain is used."`
 	Role    string `yaml:"role" default:"" pattern:"^(arn:.+)?$" form:"an ARN" doc:"ARN of an IAM role to assume for catalog requests."`
 }
 

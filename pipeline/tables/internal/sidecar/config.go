@@ -16,7 +16,7 @@ import (
 // Config is the section flight of a function.
 type Config struct {
 	To      string          `yaml:"to" default:"" example:"#grpc://localhost:8815" doc:"Sidecar address, as grpc://host:port or grpc+tls://host:port."`
-	Token   config.Secret   `yaml:"token" default:"" secret:"true" pattern:"^[ -~]*$" form:"printable ASCII" example:"#${file:/run/secrets/sidecar}" doc:"Bearer token that is sent with each call."`
+	Token   config.Secret   `yaml:"token" login:"true" default:"" secret:"true" pattern:"^[ -~]*$" form:"printable ASCII" example:"#${file:/run/secrets/sidecar}" doc:"Bearer token that is sent with each call."`
 	TLS     TLSConfig       `yaml:"tls" doc:"Encryption for grpc+tls:// addresses."`
 	Timeout config.Duration `yaml:"timeout" default:"10s" min:"10ms" max:"10m" doc:"Time limit of one call. A call that exceeds it is retried, and rejects no record."`
 	MaxRows int             `yaml:"max_rows" default:"1000" min:"1" max:"1000000" doc:"Most rows in one call. The sidecar must answer that many within timeout."`
