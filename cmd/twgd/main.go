@@ -9,7 +9,7 @@ import (
 	"github.com/stream-arrow/twgd/cmd/twgd/app"
 )
 
-//go:generate go test ./internal/cli -run ^(TestReferenceIsCurrent|TestCommandReferenceIsCurrent|TestMetricsAreDocumented)$ -update
+//go:generate go test ./internal/cli -run ^(TestGolden|TestReferenceIsCurrent|TestCommandReferenceIsCurrent|TestMetricsAreDocumented)$ -update
 //go:generate go test ./internal/node -run ^TestRecordedKeysKeepTheirClasses_Slow$ -update
 
 // The linker may set these.
