@@ -163,7 +163,7 @@ func (s *Stream) move(ctx context.Context, o *openStream) error {
 	defer o.session.Leave(ctx)
 	guard.Go(ctx, &running, func() { o.session.Run(recovering) })
 	guard.Go(ctx, &running, func() { o.pauses.Run(recovering) })
-	guard.Go(ctx, &running, func() { o.replicas.run(recovering) })
+	guard.Go(ctx, &running, func() { o.replicas.Run(recovering) })
 	guard.Go(ctx, &running, func() { o.rejects.quarantine.Run(beside) })
 	guard.Go(ctx, &running, func() { o.rejects.follow(beside, o.covered) })
 	guard.Go(ctx, &running, func() { o.raw.Run(beside) })

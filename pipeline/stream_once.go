@@ -136,7 +136,7 @@ func (s *Stream) Recount(p *LoadProgress) {
 		}
 		for i := range p.Sinks {
 			k, totals := &p.Sinks[i], o.lanes[i].Totals()
-			k.Rows, k.Rejected, k.Misfits, k.Merged = totals.Rows+o.replicas.rewritten(o.lanes[i]), totals.Rejected, totals.Misfits, totals.Merged
+			k.Rows, k.Rejected, k.Misfits, k.Merged = totals.Rows+o.replicas.Rewritten(o.lanes[i]), totals.Rejected, totals.Misfits, totals.Merged
 			k.Removed = totals.Removed
 			if absent := o.tables.Tap(k.Name).NeverArrived(); absent != nil {
 				k.Absent = absent[0].String()
@@ -216,7 +216,8 @@ func (s *Stream) loadProgress(ctx context.Context, ends *map[record.Partition]in
 		k.Rows, k.Rejected, k.Misfits, k.Merged = totals.Rows, totals.Rejected, totals.Misfits, totals.Merged
 		p.Sinks, p.sample.Pending = append(p.Sinks, k), p.sample.Pending+k.Pending
 	}
-	o.replicas.await(&p)
+	p.Done = p.Done && o.replicas.Current()
+	p.sample.Working = o.replicas.Migrating()
 	if p.stored {
 		s.finishFiles(finalAges)
 	} else if *ends != nil {

@@ -15,11 +15,13 @@ import (
 	"github.com/stream-arrow/twgd/internal/process/guard"
 	"github.com/stream-arrow/twgd/internal/process/notice"
 	"github.com/stream-arrow/twgd/internal/process/retry"
+	"github.com/stream-arrow/twgd/internal/table/tabledef"
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/adoption"
 	"github.com/stream-arrow/twgd/pipeline/internal/apply"
 	"github.com/stream-arrow/twgd/pipeline/internal/completeness"
 	"github.com/stream-arrow/twgd/pipeline/internal/diagnosis"
+	"github.com/stream-arrow/twgd/pipeline/internal/follow"
 	"github.com/stream-arrow/twgd/pipeline/internal/gaps"
 	"github.com/stream-arrow/twgd/pipeline/internal/misfits"
 	"github.com/stream-arrow/twgd/pipeline/internal/oldformat"
@@ -37,7 +39,8 @@ import (
 
 // openStream holds the parts of an open stream.
 type openStream struct {
-	replicas replicas
+	catalog  *tabledef.Catalog // nil if the source stores no definitions of tables
+	replicas *follow.Replicas
 
 	name    string
 	raw     *raw.Store
@@ -173,7 +176,9 @@ func (s *Stream) tryOpen(ctx context.Context) (_ *openStream, err error) {
 			o.notices = notice.Standalone(func() bool { return o.raw.Alone() })
 		}
 	}
-	o.replicas.catalog = s.cfg.definitions(o.bucket)
+	o.catalog = s.cfg.definitions(o.bucket)
+	o.replicas = follow.New(follow.Options{Catalog: o.catalog, Config: s.cfg.forApply(), Bucket: o.bucket, Leases: s.opt.Leases,
+		SpoolDir: s.opt.SpoolDir, Once: s.opt.Once, Log: s.log})
 	o.gaps = s.cfg.gapStore(o.bucket)
 	if err := s.openRaw(ctx, o, exclusive); err != nil {
 		return nil, err

@@ -108,14 +108,14 @@ func (s *Stream) recover(ctx context.Context, o *openStream) {
 
 // sharesBacklog reports whether all nodes recover sink i. Otherwise the owner of a partition does.
 func (o *openStream) sharesBacklog(i int) bool {
-	return o.shared && o.relay == nil && !o.lanes[i].InOrder() && !o.replicas.has(o.lanes[i])
+	return o.shared && o.relay == nil && !o.lanes[i].InOrder() && !o.replicas.Has(o.lanes[i])
 }
 
 // lendsBacklog reports whether recovery nodes may borrow whole partitions of sink i from their owners. That needs an
 // ordered table that any node can append to.
 func (o *openStream) lendsBacklog(i int) bool {
 	traits := o.sinks[i].Traits()
-	return o.shared && o.relay == nil && traits.Ordered && traits.Replays && !sinks.KeepsLatest(o.sinks[i]) && !o.replicas.has(o.lanes[i])
+	return o.shared && o.relay == nil && traits.Ordered && traits.Replays && !sinks.KeepsLatest(o.sinks[i]) && !o.replicas.Has(o.lanes[i])
 }
 
 // usesRecovery reports whether other nodes than a partition's owner may write some sink.

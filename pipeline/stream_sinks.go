@@ -81,11 +81,11 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 	}
 	var values *schema.Values
 	if c.Options.Typed() {
-		values = apply.Following(s.cfg.valuesFor(o.bucket, c), sink, o.replicas.catalog)
+		values = apply.Following(s.cfg.valuesFor(o.bucket, c), sink, o.catalog)
 		values.Log, values.Tables = s.log, func() []sinks.Typer { return s.cfg.typers(o.sinks) }
 		values.DerivedTables = func() []sinks.Typer { return s.cfg.derivedTypers(o.sinks) }
 	}
-	o.tables.Tap(c.Name).WatchRenames(o.replicas.catalog)
+	o.tables.Tap(c.Name).WatchRenames(o.catalog)
 	gate := migration.NewGate(values.Definitions())
 	if traits.InOrder() || gate != nil { // only the owner of a partition feeds it
 		shared = nil
@@ -129,7 +129,7 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 		}
 	}
 	l := s.newLane(o, c, options)
-	s.addFollower(o, l, options)
+	o.replicas.Add(l, options)
 	if o.lanes = append(o.lanes, l); o.relay != nil {
 		o.relay.Attach(l)
 	}

@@ -8,8 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/source/predecessor"
+	"github.com/stream-arrow/twgd/internal/table/tabledef"
 	"github.com/stream-arrow/twgd/pipeline/internal/intake"
 	"github.com/stream-arrow/twgd/pipeline/internal/mirror"
 	"github.com/stream-arrow/twgd/pipeline/internal/sourcelease"
@@ -37,14 +39,22 @@ func (s *Stream) sourceDeps(o *openStream, exclusive bool) sources.Deps {
 			return h, err
 		},
 	}
-	if c := o.replicas.catalog; c != nil {
-		deps.Store = c.Watched()
+	if o.catalog != nil {
+		deps.Store = o.catalog.Watched()
 	}
 	deps.AdmitCluster = mirror.Guard{Raw: o.raw, Store: deps.Store}.Admit
 	if !exclusive && s.opt.Shared {
 		deps.Leases = sourcelease.Leases{Client: s.opt.Leases, Stream: name, Self: s.opt.client(), Peers: s.opt.Peers}
 	}
 	return deps
+}
+
+// definitions returns nil unless the source stores the definitions of its tables.
+func (s *Config) definitions(raw objstore.Bucket) *tabledef.Catalog {
+	if _, ok := s.Source.Options.(tabledef.Source); !ok {
+		return nil
+	}
+	return tabledef.NewCatalog(sourcestore.New(raw, s.Name))
 }
 
 // maxLinger bounds the delay that a source's pause adds to a record.

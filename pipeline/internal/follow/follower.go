@@ -1,4 +1,4 @@
-package pipeline
+package follow
 
 import (
 	"cmp"
@@ -13,45 +13,27 @@ import (
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/change/permit"
-	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/process/guard"
-	"github.com/stream-arrow/twgd/internal/process/retry"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/table/tabledef"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/internal/apply"
-	"github.com/stream-arrow/twgd/pipeline/internal/sourcestore"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
-// replicas makes the sinks of a stream follow the definitions of its source's tables. The owner of a table's partition
-// does that, and is then the only node that writes it.
-type replicas struct {
-	catalog   *tabledef.Catalog // nil if the source stores no definitions
-	followers []*follower
-	replacing atomic.Pointer[replacedTable] // one at a time
-	working   atomic.Int64                  // migrations that are running
-
-	altering guard.LongLock
-	leased   bool // the replacement has the lease of tasks, which alterations then share
-}
-
-type replacedTable struct{ sink, table string }
-
 // follower serves one sink.
 type follower struct {
-	*Stream
-	o    *openStream
-	lane *lane.Lane
-	opt  lane.Options
+	replicas *Replicas
+	lane     *lane.Lane
+	opt      lane.Options // of the lane
 
 	rewritten atomic.Int64 // rows that replacements have written, without the lane
 
 	mu       sync.Mutex
-	followed map[string]*tabledef.Table
-	attempts map[string]attempt
+	followed map[string]*tabledef.Table // by topic, the definition that its table has
+	attempts map[string]attempt         // by topic, the last attempt if it has failed
 }
 
 // attempt is the backoff for one definition.
@@ -62,64 +44,19 @@ type attempt struct {
 	blocked     bool // as shown
 }
 
-const followEvery = 200 * time.Millisecond
-
-func (s *Stream) addFollower(o *openStream, l *lane.Lane, opt lane.Options) {
-	if opt.Gate != nil {
-		o.replicas.followers = append(o.replicas.followers, &follower{Stream: s, o: o, lane: l, opt: opt,
-			followed: map[string]*tabledef.Table{}, attempts: map[string]attempt{}})
-	}
-}
-
-func (r *replicas) has(l *lane.Lane) bool {
-	return slices.ContainsFunc(r.followers, func(f *follower) bool { return f.lane == l })
-}
-
-// rewritten returns the number of rows that replacements have written to a lane's sink.
-func (r *replicas) rewritten(l *lane.Lane) int64 {
-	for _, f := range r.followers {
-		if f.lane == l {
-			return f.rewritten.Load()
-		}
-	}
-	return 0
-}
-
-// run returns when ctx has ended.
-func (r *replicas) run(ctx context.Context) {
-	var running sync.WaitGroup
-	defer running.Wait()
-	for _, f := range r.followers {
-		guard.Go(ctx, &running, func() {
-			for retry.Sleep(ctx, followEvery) == nil {
-				f.round(ctx, &running)
-			}
-		})
-	}
-}
-
-// await keeps a single load from ending or stalling while tables follow their definitions.
-func (r *replicas) await(p *LoadProgress) {
-	for _, f := range r.followers {
-		for _, owned := range f.lane.Partitions() {
-			p.Done = p.Done && f.hasFollowed(r.catalog.Of(owned.Topic))
-		}
-	}
-	p.sample.Working = r.working.Load() > 0
-}
-
 func (f *follower) hasFollowed(t *tabledef.Table) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return t == nil || f.followed[t.Topic] == t
 }
 
+// round makes one attempt for each table that is due. A replacement continues in a goroutine of running.
 func (f *follower) round(ctx context.Context, running *sync.WaitGroup) {
-	r := &f.o.replicas
-	if paused, _ := f.lane.Paused(); paused || !f.lane.Reached() || r.catalog.Refresh(raw.Polling(ctx), time.Minute) != nil { // commits report that
+	r := f.replicas
+	if paused, _ := f.lane.Paused(); paused || !f.lane.Reached() || r.opt.Catalog.Refresh(raw.Polling(ctx), time.Minute) != nil { // commits report that
 		return
 	}
-	for _, t := range r.catalog.All() {
+	for _, t := range r.opt.Catalog.All() {
 		if ctx.Err() != nil || !f.due(t) {
 			continue
 		}
@@ -140,8 +77,9 @@ func (f *follower) tableOf(t *tabledef.Table) *replacedTable {
 	return &replacedTable{f.opt.Name, ability.TableName(f.opt.Sink, t.Topic)}
 }
 
+// due reports whether a table lacks its definition, is not being replaced, and has waited out its backoff.
 func (f *follower) due(t *tabledef.Table) bool {
-	if busy := f.o.replicas.replacing.Load(); f.hasFollowed(t) || busy != nil && *busy == *f.tableOf(t) {
+	if busy := f.replicas.replacing.Load(); f.hasFollowed(t) || busy != nil && *busy == *f.tableOf(t) {
 		return false
 	}
 	f.mu.Lock()
@@ -169,12 +107,14 @@ func (f *follower) note(ctx context.Context, t *tabledef.Table, err error) {
 		delete(f.attempts, t.Topic)
 		return
 	}
-	a, now := f.attempts[t.Topic], time.Now()
+	a := f.attempts[t.Topic]
+	now := time.Now()
 	if a.of != t {
 		a = attempt{of: t, first: now}
 	}
 	blocked := sinks.KindOf(err) == sinks.Blocked || errors.As(err, new(*change.RequestError))
-	a.err, a.next = err, now.Add(min(now.Sub(a.first)/4, 10*time.Second))
+	a.err = err
+	a.next = now.Add(min(now.Sub(a.first)/4, 10*time.Second))
 	if errors.Is(err, apply.ErrReplacing) {
 		a.next = now
 	} else if blocked {
@@ -191,7 +131,7 @@ func (f *follower) note(ctx context.Context, t *tabledef.Table, err error) {
 	a.blocked = blocked
 	f.attempts[t.Topic] = a
 	if f.opt.Gate.Explain(t.Topic, reason, blocked) && blocked {
-		f.log.Error("topic blocked in sink; action required", "sink", f.opt.Name, "reason", reason)
+		f.replicas.opt.Log.Error("topic blocked in sink; action required", "sink", f.opt.Name, "reason", reason)
 	}
 }
 
@@ -202,14 +142,14 @@ func (f *follower) follow(ctx context.Context, t *tabledef.Table) error {
 	if i < 0 && !f.opt.Gate.Holds(t.Topic) {
 		return errNotOwner
 	}
-	states := f.cfg.forApply().MigrationStates(f.o.bucket, f.opt.Name)
+	states := f.replicas.opt.Config.MigrationStates(f.replicas.opt.Bucket, f.opt.Name)
 	state, err := states.Read(ctx, t.Topic)
 	switch {
 	case err != nil:
 		return err
 	case state.Revision != t.Revision && i < 0:
 		return errNotOwner
-	case state.Revision != t.Revision && t.Expired && f.Stream.opt.Once:
+	case state.Revision != t.Revision && t.Expired && f.replicas.opt.Once:
 		return fmt.Errorf("%w, which a run makes at its start", apply.ErrCopying)
 	case state.Revision != t.Revision:
 		return f.alter(ctx, t)
@@ -218,7 +158,8 @@ func (f *follower) follow(ctx context.Context, t *tabledef.Table) error {
 	}
 	if state.Sequence != t.Sequence {
 		state.Sequence = t.Sequence
-		if err = f.extend(ctx, owned[i], t); err == nil {
+		err = f.extend(ctx, owned[i], t)
+		if err == nil {
 			err = states.Write(ctx, t.Topic, state)
 		}
 	}
@@ -235,7 +176,7 @@ func (f *follower) follow(ctx context.Context, t *tabledef.Table) error {
 
 // extend gives a table its columns and key before any row does. What prevents that is reported when a row arrives.
 func (f *follower) extend(ctx context.Context, p record.Partition, t *tabledef.Table) error {
-	if slices.ContainsFunc(f.o.replicas.catalog.All(), func(other *tabledef.Table) bool {
+	if slices.ContainsFunc(f.replicas.opt.Catalog.All(), func(other *tabledef.Table) bool {
 		return other.Topic != t.Topic && *f.tableOf(other) == *f.tableOf(t)
 	}) {
 		return nil // the topic may never be admitted to that table
@@ -287,19 +228,20 @@ func (f *follower) alter(ctx context.Context, t *tabledef.Table) error {
 	work := func(ctx context.Context) error {
 		return f.migrate(ctx, t, apply.Alter)
 	}
-	f.o.replicas.altering.Lock()
-	defer f.o.replicas.altering.Unlock()
-	if f.o.replicas.leased {
+	f.replicas.altering.Lock()
+	defer f.replicas.altering.Unlock()
+	if f.replicas.leased {
 		return work(ctx)
 	}
-	return permit.AsTask(ctx, f.Stream.opt.Leases, f.cfg.Name, work)
+	return permit.AsTask(ctx, f.replicas.opt.Leases, f.opt.Stream, work)
 }
 
+// replace writes a table again from raw. Other tables can be altered meanwhile, under the same lease.
 func (f *follower) replace(ctx context.Context, t *tabledef.Table) error {
-	r := &f.o.replicas
+	r := f.replicas
 	r.altering.Lock()
 	defer r.altering.Unlock()
-	return permit.AsTask(ctx, f.Stream.opt.Leases, f.cfg.Name, func(ctx context.Context) error {
+	return permit.AsTask(ctx, f.replicas.opt.Leases, f.opt.Stream, func(ctx context.Context) error {
 		r.leased = true
 		r.altering.Unlock()
 		defer func() {
@@ -312,21 +254,14 @@ func (f *follower) replace(ctx context.Context, t *tabledef.Table) error {
 
 func (f *follower) migrate(ctx context.Context, t *tabledef.Table, how apply.Method) error {
 	if last := f.lastError(t); last == nil || errors.Is(last, apply.ErrReplacing) {
-		f.o.replicas.working.Add(1)
-		defer f.o.replicas.working.Add(-1)
+		f.replicas.working.Add(1)
+		defer f.replicas.working.Add(-1)
 	}
-	if err := f.opt.Gate.Between(func() error { return permit.Check(ctx, f.o.bucket, f.cfg.Name, permit.Task) }); err != nil {
+	if err := f.opt.Gate.Between(func() error { return permit.Check(ctx, f.replicas.opt.Bucket, f.opt.Stream, permit.Task) }); err != nil {
 		return fmt.Errorf("%w: %w", change.ErrBusy, err)
 	}
-	rows, err := f.cfg.forApply().Migrate(ctx, f.opt.Name, t.Topic, how, apply.Request{InNode: true, SpoolDir: f.Stream.opt.SpoolDir, Log: f.log})
+	request := apply.Request{InNode: true, SpoolDir: f.replicas.opt.SpoolDir, Log: f.replicas.opt.Log}
+	rows, err := f.replicas.opt.Config.Migrate(ctx, f.opt.Name, t.Topic, how, request)
 	f.rewritten.Add(rows)
-	return cmp.Or(f.o.replicas.catalog.Refresh(ctx, 0), err) // it may have asked for a copy
-}
-
-// definitions returns nil unless the source stores the definitions of its tables.
-func (s *Config) definitions(raw objstore.Bucket) *tabledef.Catalog {
-	if _, ok := s.Source.Options.(tabledef.Source); !ok {
-		return nil
-	}
-	return tabledef.NewCatalog(sourcestore.New(raw, s.Name))
+	return cmp.Or(f.replicas.opt.Catalog.Refresh(ctx, 0), err) // it may have asked for a copy
 }
