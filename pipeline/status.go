@@ -341,7 +341,7 @@ func (s *Stream) addSinks(st *Status, o *openStream) {
 		if o.source != nil {
 			st.Sinks[i].Tables = laneTables(l, held)
 		}
-		st.Sinks[i].Rejecting = o.rejects.recent.of(l.Name(), time.Now())
+		st.Sinks[i].Rejecting = (*Rejecting)(o.rejects.Rejecting(l.Name(), time.Now()))
 		st.Sinks[i].Warnings = slices.Concat(st.Sinks[i].Warnings, o.expiries[i].warnings())
 		s.addCompleteness(&st.Sinks[i], o, i)
 		st.Sinks[i].Merged = l.Totals().Merged
@@ -351,7 +351,7 @@ func (s *Stream) addSinks(st *Status, o *openStream) {
 			st.Sinks[i].Lost = a.Backlog().Lost
 		}
 	}
-	st.Quarantine, st.Drops = o.rejects.status()
+	st.Quarantine, st.Drops = quarantineStatus(o.rejects, s.cfg.SinkNames())
 	o.dedup.status(s.opt.Dedup, s.cfg.Name, st.Dedup)
 }
 

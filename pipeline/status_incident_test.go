@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stream-arrow/twgd/pipeline/internal/rejectlog"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -26,13 +27,13 @@ func TestVerdictSaysWhichNodesHaveTheProblem(t *testing.T) {
 }
 
 func TestVerdictWarnsWhileRecordsAreRejected(t *testing.T) {
-	var recent recentRejects
+	var recent rejectlog.Recent
 	began := time.Now()
 	misfit := sinks.Reject{Reason: sinks.ReasonContract, Detail: "qty is text"}
-	recent.add("db", []sinks.Reject{misfit, misfit, {Reason: sinks.ReasonDecode, Detail: "truncated"}}, began)
+	recent.Add("db", []sinks.Reject{misfit, misfit, {Reason: sinks.ReasonDecode, Detail: "truncated"}}, began)
 	check := func(after time.Duration, open Count, level, text string) {
 		t.Helper()
-		st := Status{State: "running", Quarantine: QuarantineStatus{Records: open}, Sinks: []SinkStatus{{Name: "db", Rejecting: recent.of("db", began.Add(after))}}}
+		st := Status{State: "running", Quarantine: QuarantineStatus{Records: open}, Sinks: []SinkStatus{{Name: "db", Rejecting: (*Rejecting)(recent.Of("db", began.Add(after)))}}}
 		if v := st.verdict(); v.Level != level || !strings.HasPrefix(v.Text, text) {
 			t.Errorf("after %v: got %v, want %s %q", after, v, level, text)
 		}
@@ -40,6 +41,6 @@ func TestVerdictWarnsWhileRecordsAreRejected(t *testing.T) {
 	check(time.Minute, 3, warn, "sink db has rejected 3 records recently (qty is text); see `twgd quarantine causes`")
 	check(time.Minute, 0, good, "idle")
 	check(6*time.Minute, 3, good, "idle")
-	recent.add("db", []sinks.Reject{misfit}, began.Add(time.Hour))
+	recent.Add("db", []sinks.Reject{misfit}, began.Add(time.Hour))
 	check(time.Hour, 4, warn, "sink db has rejected 1 record recently")
 }

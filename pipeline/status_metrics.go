@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/stream-arrow/twgd/pipeline/internal/intake"
+	"github.com/stream-arrow/twgd/pipeline/internal/rejectlog"
 	"github.com/stream-arrow/twgd/pipeline/internal/unresolved"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/recovery"
@@ -118,22 +119,22 @@ func (g *Gauges) collect(s *Stream, to chan<- prometheus.Metric) {
 			send(descDelay, prometheus.GaugeValue, st.Behind.Age.Seconds(), l.Name())
 		}
 	}
-	o.rejects.collect(send)
+	collectRejects(o.rejects, send)
 	o.collectCompleteness(send)
 	s.collectFlow(o, send)
 	s.collectAudits(o, send)
 	collectTables(o.tables.status(), send)
 }
 
-func (r *rejectLog) collect(send func(*prometheus.Desc, prometheus.ValueType, float64, ...string)) {
-	for c, n := range r.counts() {
+func collectRejects(log *rejectlog.Log, send func(*prometheus.Desc, prometheus.ValueType, float64, ...string)) {
+	for c, n := range log.Counts() {
 		d := descDrops
 		if unresolved.IsReject(c.Reason) {
 			d = descRejected
 		}
 		send(d, prometheus.CounterValue, float64(n), c.Sink, c.Reason)
 	}
-	for k, n := range r.shed() {
+	for k, n := range log.Shed() {
 		send(descShed, prometheus.CounterValue, float64(n), k.Sink, k.Reason)
 	}
 }

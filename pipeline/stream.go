@@ -164,8 +164,8 @@ func (s *Stream) move(ctx context.Context, o *openStream) error {
 	guard.Go(ctx, &running, func() { o.session.Run(recovering) })
 	guard.Go(ctx, &running, func() { o.pauses.Run(recovering) })
 	guard.Go(ctx, &running, func() { o.replicas.Run(recovering) })
-	guard.Go(ctx, &running, func() { o.rejects.quarantine.Run(beside) })
-	guard.Go(ctx, &running, func() { o.rejects.follow(beside, o.covered) })
+	guard.Go(ctx, &running, func() { o.quarantine.Run(beside) })
+	guard.Go(ctx, &running, func() { o.rejects.Run(beside, o.covered) })
 	guard.Go(ctx, &running, func() { o.raw.Run(beside) })
 	guard.Go(ctx, &running, func() { o.raw.Duplicates().Run(beside) })
 	guard.Go(ctx, &running, func() { o.owners.Run(recovering, o.intake.loop, o.chains.Refresh) })
@@ -229,7 +229,7 @@ func (s *Stream) flush(ctx context.Context, o *openStream, spare time.Duration) 
 	if err := o.misfits.Flush(ctx); err != nil {
 		s.log.Warn("the latest misfit counts were not stored before shutdown", "error", err)
 	}
-	if err := o.rejects.quarantine.Flush(ctx); err != nil {
+	if err := o.quarantine.Flush(ctx); err != nil {
 		s.log.Warn("the quarantine was not fully written before shutdown", "error", err)
 	}
 	if !s.opt.Once {

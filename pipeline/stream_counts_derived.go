@@ -7,9 +7,9 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/proof"
+	"github.com/stream-arrow/twgd/pipeline/internal/rejectlog"
 	"github.com/stream-arrow/twgd/pipeline/internal/restore"
 	"github.com/stream-arrow/twgd/pipeline/lane"
-	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/raw"
 )
@@ -34,7 +34,7 @@ func (s *Stream) countLostRows(ctx context.Context, o *openStream, p record.Part
 	if volatile, err := tap.Volatile(ctx, p); volatile || err != nil {
 		return err
 	}
-	rejected, err := rejectedOffsets(ctx, rejects.NewIndex(o.bucket, o.name), p, sink)
+	rejected, err := rejectlog.Offsets(ctx, o.bucket, o.name, sink, p)
 	if err != nil || c.Rows[sink]+rejected.Within(c.Span).Len() >= records {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/dedup"
 	"github.com/stream-arrow/twgd/pipeline/internal/dedupspans"
+	"github.com/stream-arrow/twgd/pipeline/internal/rejectlog"
 	"github.com/stream-arrow/twgd/pipeline/schema"
 )
 
@@ -91,11 +92,11 @@ func unfit(sinks []SinkConfig) func(*record.Record) string {
 }
 
 // check returns the intake's part of it, or nil without dedup.
-func (d *deduplication) check(r *rejectLog) *DuplicateCheck {
+func (d *deduplication) check(r *rejectlog.Log) *DuplicateCheck {
 	if d == nil {
 		return nil
 	}
-	c := &DuplicateCheck{Checker: d.checker, Drop: d.mode == "drop", Patience: d.patience, Starting: d.starting, Log: r.logDuplicates, Passed: d.spans.Add}
+	c := &DuplicateCheck{Checker: d.checker, Drop: d.mode == "drop", Patience: d.patience, Starting: d.starting, Log: r.LogDuplicates, Passed: d.spans.Add}
 	if d.filter != nil {
 		c.Answering = d.filter.Answering
 	}

@@ -16,11 +16,11 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/forget"
+	"github.com/stream-arrow/twgd/pipeline/internal/rejectlog"
 	"github.com/stream-arrow/twgd/pipeline/internal/relay"
 	"github.com/stream-arrow/twgd/pipeline/internal/replaced"
 	"github.com/stream-arrow/twgd/pipeline/internal/restore"
 	"github.com/stream-arrow/twgd/pipeline/quarantine"
-	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sinks"
@@ -29,7 +29,7 @@ import (
 
 // forgetter returns what carries out requests to forget records, for the partitions that this node owns.
 func (s *Stream) forgetter(o *openStream) *forget.Worker {
-	opt := s.cfg.forgetOptions(o.bucket, o.rejects.bucket, o.raw, o.sinks, o.tables)
+	opt := s.cfg.forgetOptions(o.bucket, o.quarantine.bucket, o.raw, o.sinks, o.tables)
 	opt.Owned, opt.Notices, opt.Log = o.stillOwned, o.notices, s.log
 	if !o.exclusive() {
 		opt.Owns = o.raw.Owns
@@ -40,9 +40,9 @@ func (s *Stream) forgetter(o *openStream) *forget.Worker {
 		opt.Logs = nil
 	}
 	opt.Quarantine = func(ctx context.Context, gone func(*quarantine.Row) bool) error {
-		_, err := quarantine.Erase(ctx, o.rejects.bucket, s.cfg.Name, gone)
-		o.rejects.notices.Post(o.rejects.topic) // the request may have closed rejects
-		_ = o.rejects.loadRepairs(ctx)          // follow tries again, and logs the error
+		_, err := quarantine.Erase(ctx, o.quarantine.bucket, s.cfg.Name, gone)
+		o.rejects.Announce()           // the request may have closed rejects
+		_ = o.rejects.LoadRepairs(ctx) // the log's Run tries again, and logs the error
 		return errors.Join(err, s.cfg.eraseFormerQuarantine(ctx, gone))
 	}
 	opt.Oldest = func(created time.Time) { s.opt.Metrics.oldestRequest(s.cfg.Name, created) }
@@ -188,7 +188,7 @@ func (c *Config) forgetFiles(bucket objstore.Bucket, store *raw.Store, sink sink
 			return state.Covered.Within(record.Span{From: state.Reserved.From, To: math.MaxInt64}), err
 		},
 		Rowless: func(ctx context.Context, p record.Partition, within record.Span) (record.SpanSet, error) {
-			set, err := rejectedOffsets(ctx, rejects.NewIndex(bucket, c.Name), p, name)
+			set, err := rejectlog.Offsets(ctx, bucket, c.Name, name, p)
 			if err == nil {
 				err = store.Duplicates().Each(ctx, p, within, func(d raw.Duplicate) { set.Add(record.Span{From: d.Offset, To: d.Offset + 1}) })
 			}
@@ -202,18 +202,6 @@ func (c *Config) forgetFiles(bucket objstore.Bucket, store *raw.Store, sink sink
 			return set, errors.Join(err, emptyErr)
 		},
 	}
-}
-
-func rejectedOffsets(ctx context.Context, index *rejects.Index, p record.Partition, sink string) (set record.SpanSet, err error) {
-	if err := index.Load(ctx); err != nil {
-		return set, err
-	}
-	err = index.Partitions(ctx, func(_ record.Partition, rejected *rejects.Set) {
-		for _, spans := range rejected.Spans(p, sink) {
-			set.Union(spans)
-		}
-	})
-	return set, err
 }
 
 // PreviewForget reports what an erasure request would do; see forget.DryRun.

@@ -63,7 +63,7 @@ func (s *Stream) maintain(ctx context.Context, o *openStream, p *LoadProgress) (
 	if o.expireEvery() > 0 {
 		step("sink retention", s.expireAll(ctx, o))
 	}
-	step("reject log compaction", o.rejects.index.Fold(ctx))
+	step("reject log compaction", o.rejects.Index().Fold(ctx))
 	for i, l := range o.lanes {
 		if k := ability.Of(o.sinks[i]).Maintainer; k != nil && l.Status().Reason == "" { // a paused or failing sink is left alone
 			step("sink "+l.Name(), k.Maintain(ctx))

@@ -30,7 +30,7 @@ func (s *Stream) recordsMissed(o *openStream, c *SinkConfig) func(context.Contex
 			handled.Store(p, offsets)
 			return nil
 		}
-		logged, err := missed.Log(ctx, o.rejects.index, o.rejects.writer, c.Name, p, offsets)
+		logged, err := o.rejects.AppendMissed(ctx, c.Name, p, offsets)
 		if err != nil {
 			return err
 		}

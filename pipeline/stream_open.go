@@ -26,6 +26,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/internal/misfits"
 	"github.com/stream-arrow/twgd/pipeline/internal/oldformat"
 	"github.com/stream-arrow/twgd/pipeline/internal/pause"
+	"github.com/stream-arrow/twgd/pipeline/internal/rejectlog"
 	"github.com/stream-arrow/twgd/pipeline/internal/relay"
 	"github.com/stream-arrow/twgd/pipeline/internal/restore"
 	"github.com/stream-arrow/twgd/pipeline/internal/verdicts"
@@ -55,7 +56,7 @@ type openStream struct {
 	lanes   []*lane.Lane
 	agents  []*recovery.Agent
 	sinks   []sinks.Sink
-	rejects *rejectLog
+	rejects *rejectlog.Log
 	misfits *misfits.Ledger
 	dedup   *deduplication // nil without dedup
 	tables  *derivation    // nil without derived tables
@@ -68,6 +69,8 @@ type openStream struct {
 
 	reports atomic.Bool // this node is elected to report the backlog
 	resting atomic.Bool // this node does not scan, because the reporter finds no backlog
+
+	quarantine *openQuarantine
 
 	pending atomic.Pointer[[]string] // see Status.Pending
 
@@ -183,7 +186,7 @@ func (s *Stream) tryOpen(ctx context.Context) (_ *openStream, err error) {
 	if err := s.openRaw(ctx, o, exclusive); err != nil {
 		return nil, err
 	}
-	if o.rejects, err = s.openRejects(ctx, o); err != nil {
+	if err := s.openRejects(ctx, o); err != nil {
 		return nil, err
 	}
 	if o.dedup, err = s.openDedup(o); err != nil {
@@ -284,7 +287,7 @@ func (o *openStream) close() (err error) {
 	if o.raw != nil {
 		err = errors.Join(err, o.raw.Close())
 	}
-	err = errors.Join(err, o.rejects.close(), o.tables.Close())
+	err = errors.Join(err, o.quarantine.close(), o.tables.Close())
 	if o.bucket != nil {
 		err = errors.Join(err, o.bucket.Close())
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/process/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/apply"
+	"github.com/stream-arrow/twgd/pipeline/internal/rejectlog"
 	"github.com/stream-arrow/twgd/pipeline/internal/unresolved"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/recovery"
@@ -40,7 +41,6 @@ func (s *Stream) openRecovery(o *openStream, exclusive bool) {
 			}
 		}})
 	}
-	o.rejects.replays = o.laneReplays
 	for i, l := range o.lanes {
 		var owners func() map[record.Partition]string
 		if o.lendsBacklog(i) {
@@ -99,7 +99,7 @@ func (s *Stream) recover(ctx context.Context, o *openStream) {
 	}
 	for i, a := range o.agents {
 		if s.recovers(o, i) {
-			guard.Go(ctx, &running, func() { a.Run(withReplay(ctx, replay{hide: o.rejects.hideReplayed})) })
+			guard.Go(ctx, &running, func() { a.Run(rejectlog.WithReplay(ctx, rejectlog.Replay{Hide: s.cfg.hidesReplayed()})) })
 		}
 	}
 	election := s.opt.Leases.Elect("backlog/stream/"+s.cfg.Name, reporterLease)
@@ -275,19 +275,19 @@ func (s *Stream) Replay(ctx context.Context, r ReplayRequest, progress func(Repl
 		return out, err
 	}
 	if rejectsOnly {
-		defer o.notices.Post(o.rejects.topic)
+		defer o.rejects.Announce()
 		reader := apply.Reader{Config: s.cfg.forApply(), Bucket: o.bucket, Raw: o.raw}
 		var sent apply.Resent
 		sent, err = reader.Resend(ctx, &reader.Config.Sinks[i], s.replayable(o), spans, s.log)
 		out = ReplayResult{Partitions: sent.Partitions, Rows: sent.Rows, Repaired: sent.Repaired, Rejected: sent.Rejected, RejectsOnly: true}
-		err = errors.Join(err, o.rejects.loadRepairs(ctx))
+		err = errors.Join(err, o.rejects.LoadRepairs(ctx))
 	} else {
-		out, err = s.replayAll(ctx, o, i, spans, r.Skip || o.rejects.hideReplayed, progress)
+		out, err = s.replayAll(ctx, o, i, spans, r.Skip || s.cfg.hidesReplayed(), progress)
 	}
 	if err != nil {
 		return out, err
 	}
-	if rejected, err := unresolved.OfSink(ctx, o.rejects.index, o.rejects.repairs, r.Sink); err == nil {
+	if rejected, err := o.rejects.OfSink(ctx, r.Sink); err == nil {
 		out.Open = new(int64)
 		for p, span := range spans {
 			*out.Open += rejected[p].Open().Within(span).Len()
@@ -349,7 +349,7 @@ func (o *openStream) replayablePartitions(ctx context.Context) ([]record.Partiti
 func (s *Stream) replayAll(ctx context.Context, o *openStream, i int, spans map[record.Partition]record.Span, hide bool, progress func(ReplayProgress)) (out ReplayResult, err error) {
 	l, sink := o.lanes[i], o.sinks[i]
 	replayed, refused := unresolved.Offsets{}, unresolved.Offsets{}
-	ctx = withReplay(ctx, replay{hide: hide, again: true, rejected: refused})
+	ctx = rejectlog.WithReplay(ctx, rejectlog.Replay{Hide: hide, Again: true, Rejected: refused})
 	ctx = lane.WithReplay(ctx, func(r sinks.Receipt) {
 		out.Rows, out.Rejected = out.Rows+r.Rows, out.Rejected+r.Rejected
 		for p, set := range r.Spans {
@@ -383,7 +383,7 @@ func (s *Stream) replayAll(ctx context.Context, o *openStream, i int, spans map[
 		}
 	}
 	out.Resent = l.WriteOnly()
-	if out.Repaired, err = o.rejects.noteRepairs(ctx, l.Name(), sink, replayed, refused); err != nil && !errors.Is(err, errors.ErrUnsupported) {
+	if out.Repaired, err = o.rejects.NoteRepairs(ctx, l.Name(), sink, replayed, refused); err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		s.log.Warn("replay finished, but repaired records still count as rejected in the status", "sink", l.Name(), "error", err)
 	}
 	return out, nil

@@ -256,13 +256,12 @@ func (s *Stream) giveUp(ctx context.Context, o *openStream, p record.Partition, 
 			return false, err
 		}
 	}
-	if err := o.rejects.writer.Append(ctx, entries); err != nil {
+	if err := o.rejects.Append(ctx, entries...); err != nil {
 		return false, err
 	}
 	for _, e := range entries {
 		s.log.Error("deleting records that a sink never received, because they are older than raw.retain_at_most", "sink", e.Sink, "partition", p.String(), "offsets", e.Span.String())
 	}
-	o.rejects.index.Add(entries...)
 	for i, l := range o.lanes {
 		if ranges := l.Ranges(); ranges != nil {
 			all = errors.Join(all, ranges.GiveUp(ctx, p, ends[i]))

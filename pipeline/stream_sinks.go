@@ -93,7 +93,7 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 	options := lane.Options{
 		Stream: s.cfg.Name, Name: c.Name, Sink: sink, Raw: o.records(), Ranges: ranges, Roll: c.Options.CommitAt(),
 		Deadline: time.Duration(c.Deadline), Shared: shared, WriteOnly: traits.WriteOnly, Ordered: traits.Ordered, Queue: s.scaled(c.Queue), MaxRecord: int64(c.MaxRecord),
-		Report:       func(ctx context.Context, list []sinks.Reject) error { return o.rejects.report(ctx, c.Name, list) },
+		Report:       func(ctx context.Context, list []sinks.Reject) error { return o.rejects.Report(ctx, c.Name, list) },
 		Accepts:      s.cfg.acceptRejects(o.bucket, c, sink),
 		Admit:        s.cfg.admits(o.bucket, c.Name, sink),
 		AdmitTopic:   s.cfg.admitsTopics(o, c, sink),
@@ -101,7 +101,7 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 		Covered:      func(p record.Partition, set record.SpanSet) { o.raw.NoteCoverage(p, c.Name, set) },
 		Noted:        use.Noted,
 		BeforeCommit: func(ctx context.Context) bool { return o.pauses.BeforeCommit(ctx) },
-		Duplicates:   s.cfg.leaveOutReplaced(o.bucket, c, recovery.LeaveOut(o.raw.Duplicates(), o.rejects.index, c.Name, count, s.log)),
+		Duplicates:   s.cfg.leaveOutReplaced(o.bucket, c, recovery.LeaveOut(o.raw.Duplicates(), o.rejects.Index(), c.Name, count, s.log)),
 		Values:       values, Table: o.tables.Tap(c.Name), NotDurable: c.relaxed, Misfits: o.misfits, Traces: s.opt.Traces,
 		SkipsIDs: sync.OnceValue(func() bool { return skipsIDs(o.sinks, values) }), Gate: gate, Session: o.session, Metrics: s.opt.Metrics.Lanes, Log: s.log,
 	}
@@ -124,7 +124,7 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 		lane.AllowRereads(sink, o.raw, values, options.Table, options.MaxRecord)
 		if resender := ability.Of(sink).Resender; resender != nil {
 			resender.WatchRejects(func(ctx context.Context) (map[record.Partition]record.SpanSet, error) {
-				return unresolved.EverRejected(ctx, o.rejects.index, c.Name)
+				return unresolved.EverRejected(ctx, o.rejects.Index(), c.Name)
 			})
 		}
 	}

@@ -47,10 +47,9 @@ func (s *Stream) openRelay(o *openStream) error {
 	sink := s.cfg.Sinks[0].Name
 	lost := func(ctx context.Context, gap *record.Batch) error {
 		e := rejects.Entry{Partition: gap.Partition, Span: gap.Span(), Sink: sink, Reason: rejects.Gap, Detail: gap.Gap, At: time.Now()}
-		if err := o.rejects.writer.Append(ctx, []rejects.Entry{e}); err != nil {
+		if err := o.rejects.Append(ctx, e); err != nil {
 			return fmt.Errorf("recording a gap: %w", err)
 		}
-		o.rejects.index.Add(e)
 		s.log.Error("the source no longer has records that the sink lacks; recorded as a gap", "sink", sink, "partition", gap.Partition.String(), "offsets", e.Span.String())
 		return nil
 	}

@@ -1,14 +1,12 @@
 package pipeline
 
 import (
-	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/sinks"
 )
 
 func TestLagInSeconds(t *testing.T) {
@@ -78,34 +76,5 @@ func TestWhatASinkRefusesForNoFaultOfItsContentIsUnfit(t *testing.T) {
 	f("", "v", "\xff", "header_name")
 	if got := unfit(nil)(&record.Record{Value: []byte(long)}); got != "" {
 		t.Errorf("without a sink a record is %s", got)
-	}
-}
-
-func TestEachRejectReasonIsLoggedOnce(t *testing.T) {
-	r := &rejectLog{logged: map[string]map[string]bool{}}
-	f := func(sink string, want []int64, list ...sinks.Reject) {
-		t.Helper()
-		var got []int64
-		for i := range list {
-			list[i].Offset = int64(i)
-		}
-		for _, e := range r.unlogged(sink, list) {
-			got = append(got, e.Offset)
-		}
-		if fmt.Sprint(got) != fmt.Sprint(want) {
-			t.Errorf("%s: %v, want %v", sink, got, want)
-		}
-	}
-	utf8, null := sinks.Reject{Reason: sinks.ReasonSink, Detail: "22021"}, sinks.Reject{Reason: sinks.ReasonSink, Detail: "23502"}
-	large, larger := sinks.Reject{Reason: sinks.ReasonOversize, Detail: "9"}, sinks.Reject{Reason: sinks.ReasonOversize, Detail: "10"}
-	f("db", []int64{0, 2}, utf8, utf8, large, larger)
-	f("db", []int64{2}, utf8, larger, null)
-	f("lake", []int64{0}, utf8)
-	many := make([]sinks.Reject, 100)
-	for i := range many {
-		many[i] = sinks.Reject{Reason: sinks.ReasonSink, Detail: fmt.Sprint("header ", i)}
-	}
-	if got := len(r.unlogged("many", many)); got != maxLogged {
-		t.Errorf("%d reasons of one sink are logged, want %d", got, maxLogged)
 	}
 }

@@ -1,4 +1,4 @@
-package pipeline
+package rejectlog
 
 import (
 	"context"
@@ -19,18 +19,15 @@ import (
 func TestReportedRejectsAreForgottenOnceCovered(t *testing.T) {
 	orders := record.Partition{Cluster: "c", Topic: "orders"}
 	b := storetest.NewFaultBucket()
-	r := &rejectLog{
-		writer: rejects.NewWriter(rejects.Options{Bucket: b, Stream: "s", Node: "n"}), index: rejects.NewIndex(b, "s"),
-		quarantine: quarantine.New(quarantine.Options{Bucket: b, Stream: "s", Node: "n", Budget: 1 << 20}), log: slog.New(slog.DiscardHandler),
-		logged: map[string]map[string]bool{}, reported: map[sinkPartition]*record.SpanSet{},
-	}
+	r := New(Options{Bucket: b, Stream: "s", Node: "n", Log: slog.New(slog.DiscardHandler),
+		Quarantine: quarantine.New(quarantine.Options{Bucket: b, Stream: "s", Node: "n", Budget: 1 << 20})})
 	report := func(objects int, offsets ...int64) {
 		t.Helper()
 		var list []sinks.Reject
 		for _, o := range offsets {
 			list = append(list, sinks.Reject{Partition: orders, Offset: o, Reason: sinks.ReasonSink, ID: record.ID{15: byte(o)}, Record: &record.Record{Offset: o}})
 		}
-		if err := r.report(t.Context(), "db", list); err != nil {
+		if err := r.Report(t.Context(), "db", list); err != nil {
 			t.Fatal(err)
 		}
 		if n := len(b.Keys()); n != objects {
@@ -75,9 +72,38 @@ func TestOnlyLoggedDuplicatesCountAsDropped(t *testing.T) {
 	if _, err := store.Begin(t.Context(), owned, func(context.Context) (int64, error) { return 0, nil }); err != nil {
 		t.Fatal(err)
 	}
-	log := &rejectLog{duplicates: store.Duplicates()}
-	err = log.logDuplicates(t.Context(), raw.Duplicates{owned: {{Offset: 1}}, foreign: {{Offset: 2}}})
+	log := New(Options{Duplicates: store.Duplicates()})
+	err = log.LogDuplicates(t.Context(), raw.Duplicates{owned: {{Offset: 1}}, foreign: {{Offset: 2}}})
 	if !raw.Logged(owned, err) || raw.Logged(foreign, err) || log.dropped != 1 {
 		t.Errorf("%d duplicates count as dropped, want 1; error: %v", log.dropped, err)
+	}
+}
+
+func TestEachRejectReasonIsLoggedOnce(t *testing.T) {
+	r := New(Options{})
+	f := func(sink string, want []int64, list ...sinks.Reject) {
+		t.Helper()
+		var got []int64
+		for i := range list {
+			list[i].Offset = int64(i)
+		}
+		for _, e := range r.unlogged(sink, list) {
+			got = append(got, e.Offset)
+		}
+		if fmt.Sprint(got) != fmt.Sprint(want) {
+			t.Errorf("%s: %v, want %v", sink, got, want)
+		}
+	}
+	utf8, null := sinks.Reject{Reason: sinks.ReasonSink, Detail: "22021"}, sinks.Reject{Reason: sinks.ReasonSink, Detail: "23502"}
+	large, larger := sinks.Reject{Reason: sinks.ReasonOversize, Detail: "9"}, sinks.Reject{Reason: sinks.ReasonOversize, Detail: "10"}
+	f("db", []int64{0, 2}, utf8, utf8, large, larger)
+	f("db", []int64{2}, utf8, larger, null)
+	f("lake", []int64{0}, utf8)
+	many := make([]sinks.Reject, 100)
+	for i := range many {
+		many[i] = sinks.Reject{Reason: sinks.ReasonSink, Detail: fmt.Sprint("header ", i)}
+	}
+	if got := len(r.unlogged("many", many)); got != maxLogged {
+		t.Errorf("%d reasons of one sink are logged, want %d", got, maxLogged)
 	}
 }
