@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
@@ -145,36 +144,4 @@ func (o *openStream) mayHaveWritten(ctx context.Context, k *change.Sink) (bool, 
 		}
 	}
 	return false, err
-}
-
-// leaveOutExpired adds the records below the floor to those that a lane leaves out when it reads raw, as it does after
-// its table was restored from a backup.
-func (s *Config) leaveOutExpired(bucket objstore.Bucket, c *SinkConfig, others lane.Duplicates) lane.Duplicates {
-	store := s.floorsOf(bucket, c.Name)
-	retains := ability.RowRetention(c.Options) > 0
-	var fixed atomic.Pointer[expiry.Floors] // without the option, the floors do not rise
-	floorOf := func(ctx context.Context, p record.Partition) (int64, error) {
-		if retains {
-			return store.Highest(ctx, p)
-		}
-		if floors := fixed.Load(); floors != nil {
-			return floors.Highest(p), nil
-		}
-		floors, err := store.Load(ctx)
-		if err == nil {
-			fixed.Store(&floors)
-		}
-		return floors.Highest(p), err
-	}
-	return func(ctx context.Context, p record.Partition, span record.Span) (func(int64, record.ID) bool, error) {
-		floor, err := floorOf(ctx, p)
-		if err != nil {
-			return nil, err
-		}
-		isOther, err := others(ctx, p, span)
-		if err != nil || floor <= span.From {
-			return isOther, err
-		}
-		return func(offset int64, id record.ID) bool { return offset < floor || isOther != nil && isOther(offset, id) }, nil
-	}
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/audit"
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/replaced"
-	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sinks"
@@ -88,25 +87,6 @@ func (s *Config) rowKeys(bucket objstore.Bucket, derived *derivation) []replaced
 		}
 	}
 	return keys
-}
-
-// leaveOutReplaced adds the replaced records to those that a lane leaves out when it reads raw.
-func (s *Config) leaveOutReplaced(bucket objstore.Bucket, c *SinkConfig, duplicates lane.Duplicates) lane.Duplicates {
-	store := &replaced.Store{Bucket: bucket, Stream: s.Name}
-	lists := s.replacedLists(c)
-	return func(ctx context.Context, p record.Partition, span record.Span) (func(int64, record.ID) bool, error) {
-		offsets, err := store.Offsets(ctx, p, lists.In(p.Topic))
-		if err != nil {
-			return nil, err
-		}
-		isDuplicate, err := duplicates(ctx, p, span)
-		if err != nil || !offsets.Overlaps(span) {
-			return isDuplicate, err
-		}
-		return func(offset int64, id record.ID) bool {
-			return offsets.Overlaps(record.Span{From: offset, To: offset + 1}) || isDuplicate != nil && isDuplicate(offset, id)
-		}, nil
-	}
 }
 
 // warnOfNewReplicas logs forget.UntracedWarning, because a node fills a new sink without a plan.

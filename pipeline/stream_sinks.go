@@ -17,6 +17,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/internal/apply"
 	"github.com/stream-arrow/twgd/pipeline/internal/earlier"
 	"github.com/stream-arrow/twgd/pipeline/internal/migration"
+	"github.com/stream-arrow/twgd/pipeline/internal/rowstate"
 	"github.com/stream-arrow/twgd/pipeline/internal/sinknotes"
 	"github.com/stream-arrow/twgd/pipeline/internal/unresolved"
 	"github.com/stream-arrow/twgd/pipeline/lane"
@@ -101,12 +102,9 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 		Covered:      func(p record.Partition, set record.SpanSet) { o.raw.NoteCoverage(p, c.Name, set) },
 		Noted:        use.Noted,
 		BeforeCommit: func(ctx context.Context) bool { return o.pauses.BeforeCommit(ctx) },
-		Duplicates:   s.cfg.leaveOutReplaced(o.bucket, c, recovery.LeaveOut(o.raw.Duplicates(), o.rejects.Index(), c.Name, count, s.log)),
+		Duplicates:   s.cfg.rowFilter(o.bucket, c, sink).LeaveOut(recovery.LeaveOut(o.raw.Duplicates(), o.rejects.Index(), c.Name, count, s.log)),
 		Values:       values, Table: o.tables.Tap(c.Name), NotDurable: c.relaxed, Misfits: o.misfits, Traces: s.opt.Traces,
 		SkipsIDs: sync.OnceValue(func() bool { return skipsIDs(o.sinks, values) }), Gate: gate, Session: o.session, Metrics: s.opt.Metrics.Lanes, Log: s.log,
-	}
-	if ability.RowExpirerOf(sink) != nil && !s.cfg.Sole() {
-		options.Duplicates = s.cfg.leaveOutExpired(o.bucket, c, options.Duplicates)
 	}
 	if traits.Ordered {
 		i := len(o.lanes)
@@ -134,6 +132,15 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 		o.relay.Attach(l)
 	}
 	return nil
+}
+
+// rowFilter returns the filter for the records that the lane of a sink reads from raw.
+func (s *Config) rowFilter(bucket objstore.Bucket, c *SinkConfig, sink sinks.Sink) *rowstate.Filter {
+	return rowstate.Sink{Bucket: bucket, Stream: s.Name, Name: c.Name}.Filter(rowstate.FilterOptions{
+		Replaced:  s.replacedLists(c),
+		HasFloors: ability.RowExpirerOf(sink) != nil && !s.Sole(),
+		Retains:   ability.RowRetention(c.Options) > 0,
+	})
 }
 
 // covered returns what a lane knows to be in its sink.

@@ -15,9 +15,13 @@ type Expiry struct {
 	at     time.Time     // when it was read
 }
 
+func (s Sink) floors() expiry.Store {
+	return expiry.Store{Bucket: s.Bucket, Stream: s.Stream, Sink: s.Name}
+}
+
 // Expiry reads the floors of a table sink. They stay in effect even if retain, the configured period, is 0 again.
 func (s Sink) Expiry(ctx context.Context, retain time.Duration) (Expiry, error) {
-	store := expiry.Store{Bucket: s.Bucket, Stream: s.Stream, Sink: s.Name}
+	store := s.floors()
 	floors, err := store.Load(ctx)
 	if len(floors) == 0 || err != nil {
 		return Expiry{}, err
