@@ -342,7 +342,7 @@ func (s *Stream) addSinks(st *Status, o *openStream) {
 			st.Sinks[i].Tables = laneTables(l, held)
 		}
 		st.Sinks[i].Rejecting = (*Rejecting)(o.rejects.Rejecting(l.Name(), time.Now()))
-		st.Sinks[i].Warnings = slices.Concat(st.Sinks[i].Warnings, o.expiries[i].warnings())
+		st.Sinks[i].Warnings = slices.Concat(st.Sinks[i].Warnings, o.trimmer.Warnings(i))
 		s.addCompleteness(&st.Sinks[i], o, i)
 		st.Sinks[i].Merged = l.Totals().Merged
 		st.Sinks[i].SinkGaps = s.sinkGaps(o, i, st)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/dedupset"
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/change/control"
 	"github.com/stream-arrow/twgd/internal/process/guard"
@@ -176,11 +177,11 @@ func (s *Stream) move(ctx context.Context, o *openStream) error {
 		guard.Go(ctx, &running, func() { o.restore.Run(recovering) })
 	}
 	if s.opt.Ingest {
-		guard.Go(ctx, &running, func() { s.retain(recovering, o) })
-		guard.Go(ctx, &running, func() { s.expire(recovering, o) })
-		for _, e := range o.expiries {
-			if e != nil {
-				guard.Go(ctx, &running, func() { s.expireRows(recovering, o, e) })
+		guard.Go(ctx, &running, func() { o.trimmer.RetainRaw(recovering) })
+		guard.Go(ctx, &running, func() { o.trimmer.ExpireFiles(recovering) })
+		for i, c := range s.cfg.Sinks {
+			if ability.RowRetention(c.Options) != 0 {
+				guard.Go(ctx, &running, func() { o.trimmer.ExpireRows(recovering, i) })
 			}
 		}
 		guard.Go(ctx, &running, func() { o.forgetter.Run(recovering) })
@@ -272,19 +273,4 @@ func (s *Stream) openedSoon(ctx context.Context) (*openStream, error) {
 	defer cancel()
 	_ = s.AwaitStart(ctx) // opened reports the reason
 	return s.opened()
-}
-
-// repeat calls f until ctx ends, after pauses that double from first to longest. It logs an error
-// unless the call before had the same one.
-func (s *Stream) repeat(ctx context.Context, first, longest time.Duration, failed string, f func() error) {
-	fault := ""
-	for pause := min(first, longest); retry.Sleep(ctx, pause) == nil; pause = min(2*pause, longest) {
-		err := f()
-		if err != nil && err.Error() != fault && ctx.Err() == nil {
-			s.log.Warn(failed, "error", err)
-		}
-		if fault = ""; err != nil {
-			fault = err.Error()
-		}
-	}
 }

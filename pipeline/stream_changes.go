@@ -13,6 +13,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/pipeline/internal/apply"
+	"github.com/stream-arrow/twgd/pipeline/internal/trim"
 	"github.com/stream-arrow/twgd/pipeline/schema"
 )
 
@@ -141,7 +142,7 @@ func (s *Stream) recordSettings(ctx context.Context, o *openStream) error {
 		if o.session.Waits(k.Name) {
 			continue
 		}
-		if err := s.recordRetention(ctx, o, k); err != nil {
+		if err := trim.RecordPeriod(ctx, s.cfg.forApply().Changes(o.bucket), o.raw, k); err != nil {
 			return err
 		}
 		if err := s.cfg.recordPlace(ctx, o.bucket, &s.cfg.Sinks[i]); err != nil {

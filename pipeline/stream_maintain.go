@@ -52,17 +52,7 @@ func (s *Stream) maintain(ctx context.Context, o *openStream, p *LoadProgress) (
 	}
 	p.ErasureOpen = open
 	step("erasure", err)
-	for _, e := range o.expiries { // before raw's retention, while the records still tell their exact ages
-		if e != nil && e.lane.Status().Reason == "" {
-			step("row retention of sink "+e.lane.Name(), s.expiryRound(ctx, o, e))
-		}
-	}
-	if s.cfg.Raw.Retains() {
-		step("raw retention", s.trimRaw(ctx, o, o.raw.Quota(int64(s.cfg.Raw.RetainBytes))))
-	}
-	if o.expireEvery() > 0 {
-		step("sink retention", s.expireAll(ctx, o))
-	}
+	o.trimmer.Maintain(ctx, step)
 	step("reject log compaction", o.rejects.Index().Fold(ctx))
 	for i, l := range o.lanes {
 		if k := ability.Of(o.sinks[i]).Maintainer; k != nil && l.Status().Reason == "" { // a paused or failing sink is left alone

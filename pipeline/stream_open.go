@@ -5,14 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/change/control"
 	"github.com/stream-arrow/twgd/internal/format/avrofile"
 	"github.com/stream-arrow/twgd/internal/objstore"
-	"github.com/stream-arrow/twgd/internal/process/guard"
 	"github.com/stream-arrow/twgd/internal/process/notice"
 	"github.com/stream-arrow/twgd/internal/process/retry"
 	"github.com/stream-arrow/twgd/internal/table/tabledef"
@@ -29,6 +27,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/internal/rejectlog"
 	"github.com/stream-arrow/twgd/pipeline/internal/relay"
 	"github.com/stream-arrow/twgd/pipeline/internal/restore"
+	"github.com/stream-arrow/twgd/pipeline/internal/trim"
 	"github.com/stream-arrow/twgd/pipeline/internal/verdicts"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/recovery"
@@ -64,7 +63,6 @@ type openStream struct {
 	pauses  *pause.Follower
 	session *control.Session // nil without Options.Control
 	notices *notice.Board    // nil if polls cost no request
-	dropped sync.Map         // partitions of which raw has nothing left that this process has to delete
 	shared  bool             // other nodes recover too, under leases that they share
 
 	reports atomic.Bool // this node is elected to report the backlog
@@ -79,9 +77,8 @@ type openStream struct {
 	timed []*completeness.Sink  // in the order of sinks; nil for one without such a time
 
 	forgetter *forget.Worker
-	expiries  []*rowExpiry     // in the order of sinks; nil for a sink whose rows do not expire
+	trimmer   *trim.Trimmer
 	audits    *verdicts.Worker // nil if they are off
-	trimming  guard.LongLock   // held during a round of retention
 }
 
 // openStores opens raw, the source and the sinks. It retries until it succeeds or ctx ends. Without
@@ -230,7 +227,7 @@ func (s *Stream) tryOpen(ctx context.Context) (_ *openStream, err error) {
 	})
 	s.openRecovery(o, exclusive)
 	o.forgetter = s.forgetter(o)
-	o.expiries = s.rowExpiries(o)
+	o.trimmer = s.newTrimmer(o)
 	o.audits = s.auditWorker(o)
 	o.times = s.timeTracker(o)
 	return o, nil

@@ -1,10 +1,8 @@
-package pipeline
+package trim
 
 import (
 	"context"
-	"slices"
 
-	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/proof"
 	"github.com/stream-arrow/twgd/pipeline/internal/rejectlog"
@@ -20,36 +18,34 @@ import (
 // countLostRows raises the count of a sink's derived table to the number of rows that its queries yield. records is the
 // number of records in the count's span. To keep retention cheap, the queries run only if they should yield one row
 // for each record, and the sink has fewer.
-func (s *Stream) countLostRows(ctx context.Context, o *openStream, p record.Partition, c *proof.Count, sink string, records int64) error {
-	config := &s.cfg.Sinks[slices.Index(s.cfg.SinkNames(), sink)]
-	if traits := s.cfg.traitsOf(config); c.Rows[sink] >= records || traits.Filters || traits.Indexed {
+func (t *Trimmer) countLostRows(ctx context.Context, p record.Partition, c *proof.Count, k Sink, records int64) error {
+	sink := k.Lane.Name()
+	if c.Rows[sink] >= records || !k.OneRowEach {
 		return nil
 	}
-	if floor, err := s.cfg.floorsOf(o.bucket, sink).Highest(ctx, p); floor > c.From || err != nil { // audits ignore such a count
+	if floor, err := t.floorsOf(k).Highest(ctx, p); floor > c.From || err != nil { // audits ignore such a count
 		return err
 	}
-	tap := o.tables.Tap(sink)
 	ctx, cancel := context.WithTimeout(ctx, countTime)
 	defer cancel()
-	if volatile, err := tap.Volatile(ctx, p); volatile || err != nil {
+	if volatile, err := k.Tap.Volatile(ctx, p); volatile || err != nil {
 		return err
 	}
-	rejected, err := rejectlog.Offsets(ctx, o.bucket, o.name, sink, p)
+	rejected, err := rejectlog.Offsets(ctx, t.opt.Bucket, t.opt.Stream, sink, p)
 	if err != nil || c.Rows[sink]+rejected.Within(c.Span).Len() >= records {
 		return err
 	}
-	ledger, err := restore.Load(ctx, o.raw, p)
+	ledger, err := restore.Load(ctx, t.opt.Raw, p)
 	if err != nil {
 		return err
 	}
 	rowless := record.NewSpanSet(c.Omitted...)
 	rowless.Union(rejected)
 	rowless.Union(ledger.Unrelated(sink))
-	if err := o.raw.Duplicates().Each(ctx, p, c.Span, func(d raw.Duplicate) { rowless.Add(record.Span{From: d.Offset, To: d.Offset + 1}) }); err != nil {
+	if err := t.opt.Raw.Duplicates().Each(ctx, p, c.Span, func(d raw.Duplicate) { rowless.Add(record.Span{From: d.Offset, To: d.Offset + 1}) }); err != nil {
 		return err
 	}
-	values := s.cfg.valuesFor(objstore.Overlay(o.bucket), config) // it stores no columns
-	rows, err := deriveRows(ctx, o.raw, lane.NewDeriver(values, tap, int64(config.MaxRecord)), p, c.Span, rowless)
+	rows, err := deriveRows(ctx, t.opt.Raw, k.NewDeriver(), p, c.Span, rowless)
 	if err == nil {
 		c.Rows[sink] = max(c.Rows[sink], rows)
 	}

@@ -1,4 +1,4 @@
-package pipeline
+package trim
 
 import (
 	"context"
@@ -18,18 +18,17 @@ const countTime = 30 * time.Second
 
 // storeCounts records how many rows the sinks should have in a span that retention is about to delete, and
 // how old its records are.
-func (s *Stream) storeCounts(ctx context.Context, o *openStream, p record.Partition, span record.Span) error {
-	counted := map[string]sinks.Sink{}
-	for i, sink := range o.sinks {
-		if ability.Of(sink).RowReader != nil && !sinks.KeepsLatest(sink) {
-			counted[o.lanes[i].Name()] = sink
+func (t *Trimmer) storeCounts(ctx context.Context, p record.Partition, span record.Span) error {
+	var counted []Sink
+	for _, k := range t.opt.Sinks {
+		if ability.Of(k.Sink).RowReader != nil && !sinks.KeepsLatest(k.Sink) {
+			counted = append(counted, k)
 		}
 	}
-	_, audited := s.cfg.auditSchedule()
-	if !audited && !s.cfg.expiresRows() || len(counted) == 0 || span.Empty() {
+	if !t.opt.Audited && !t.expiresRows() || len(counted) == 0 || span.Empty() {
 		return nil
 	}
-	store := proof.Store{Bucket: o.bucket, Stream: o.name}
+	store := proof.Store{Bucket: t.opt.Bucket, Stream: t.opt.Stream}
 	earlier, err := store.Counts(ctx, p)
 	if n := len(earlier); n > 0 {
 		span.From = max(span.From, earlier[n-1].To)
@@ -38,14 +37,15 @@ func (s *Stream) storeCounts(ctx context.Context, o *openStream, p record.Partit
 		return err
 	}
 	c := proof.Count{Counted: time.Now().UTC()}
-	if c.Stored, _, err = o.raw.Written(ctx, p, span.From); err != nil {
+	c.Stored, _, err = t.opt.Raw.Written(ctx, p, span.From)
+	if err != nil {
 		return err
 	}
 	erased, err := store.Erased(ctx, p, span)
 	for err == nil {
 		before := erased.Len()
 		c.Span = span
-		if err := s.countRows(ctx, o, p, &c, counted, erased); err != nil {
+		if err := t.countRows(ctx, p, &c, counted, erased); err != nil {
 			return err
 		}
 		erased, err = store.Erased(ctx, p, span)
@@ -57,24 +57,26 @@ func (s *Stream) storeCounts(ctx context.Context, o *openStream, p record.Partit
 }
 
 // countRows completes a count, and may shorten its span. It omits the erased records even if they still exist.
-func (s *Stream) countRows(ctx context.Context, o *openStream, p record.Partition, c *proof.Count, counted map[string]sinks.Sink, erased record.SpanSet) error {
-	read, records, newest, err := o.countRecords(ctx, p, c.Span, erased)
+func (t *Trimmer) countRows(ctx context.Context, p record.Partition, c *proof.Count, counted []Sink, erased record.SpanSet) error {
+	read, records, newest, err := t.countRecords(ctx, p, c.Span, erased)
 	if err != nil {
 		return err
 	}
-	if c.Newest, err = o.newestTime(ctx, p, read, newest); err != nil {
+	c.Newest, err = t.newestTime(ctx, p, read, newest)
+	if err != nil {
 		return err
 	}
 	c.Span = read
 	c.Omitted = erased.Within(read).Spans()
 	c.Rows = map[string]int64{}
-	for name, sink := range counted {
-		if !o.tables.Tap(name).Derives() {
+	for _, k := range counted {
+		name := k.Lane.Name()
+		if !k.Tap.Derives() {
 			c.Rows[name] = records
-		} else if rows, ok := countDerived(ctx, sink, p, record.NewSpanSet(read).Difference(erased)); ok {
+		} else if rows, ok := countDerived(ctx, k.Sink, p, record.NewSpanSet(read).Difference(erased)); ok {
 			c.Rows[name] = rows
-			if err := s.countLostRows(ctx, o, p, c, name, records); err != nil {
-				s.log.Warn("a sink may lack rows of expiring records, and audits will not miss them", "sink", name, "partition", p.String(), "error", err)
+			if err := t.countLostRows(ctx, p, c, k, records); err != nil {
+				t.opt.Log.Warn("a sink may lack rows of expiring records, and audits will not miss them", "sink", name, "partition", p.String(), "error", err)
 			}
 		}
 	}
@@ -82,8 +84,8 @@ func (s *Stream) countRows(ctx context.Context, o *openStream, p record.Partitio
 }
 
 // newestTime returns proof.Count.Newest for a span, given its latest expiry.Timestamp, which is zero if it has no records.
-func (o *openStream) newestTime(ctx context.Context, p record.Partition, span record.Span, timestamp time.Time) (time.Time, error) {
-	stored, ok, err := o.raw.Written(ctx, p, span.To-1)
+func (t *Trimmer) newestTime(ctx context.Context, p record.Partition, span record.Span, timestamp time.Time) (time.Time, error) {
+	stored, ok, err := t.opt.Raw.Written(ctx, p, span.To-1)
 	switch {
 	case !ok || err != nil:
 		return time.Time{}, err
@@ -95,18 +97,18 @@ func (o *openStream) newestTime(ctx context.Context, p record.Partition, span re
 
 // countRecords counts the records that are neither duplicates nor erased, in as much of a span as it can read in time.
 // It also returns the latest expiry.Timestamp of all records.
-func (o *openStream) countRecords(ctx context.Context, p record.Partition, span record.Span, erased record.SpanSet) (read record.Span, records int64, newest time.Time, _ error) {
+func (t *Trimmer) countRecords(ctx context.Context, p record.Partition, span record.Span, erased record.SpanSet) (read record.Span, records int64, newest time.Time, _ error) {
 	isKept := func(offset int64) bool { return !erased.Overlaps(record.Span{From: offset, To: offset + 1}) }
 	limited, cancel := context.WithTimeout(ctx, countTime)
 	defer cancel()
-	err := o.raw.Read(limited, p, span, func(b *record.Batch) error {
+	err := t.opt.Raw.Read(limited, p, span, func(b *record.Batch) error {
 		read = read.Hull(b.Span())
 		for i := range b.Records {
 			if isKept(b.Records[i].Offset) {
 				records++
 			}
-			if t := expiry.Timestamp(&b.Records[i]); t.After(newest) {
-				newest = t
+			if at := expiry.Timestamp(&b.Records[i]); at.After(newest) {
+				newest = at
 			}
 		}
 		return limited.Err()
@@ -114,7 +116,7 @@ func (o *openStream) countRecords(ctx context.Context, p record.Partition, span 
 	if err != nil && (read.Empty() || !errors.Is(err, context.DeadlineExceeded)) {
 		return read, 0, newest, err
 	}
-	err = o.raw.Duplicates().Each(ctx, p, read, func(d raw.Duplicate) {
+	err = t.opt.Raw.Duplicates().Each(ctx, p, read, func(d raw.Duplicate) {
 		if isKept(d.Offset) {
 			records--
 		}
