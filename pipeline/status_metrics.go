@@ -240,6 +240,14 @@ func (m *Metrics) ofLoop() *intake.Metrics {
 	return m.loop
 }
 
+// ofRecovery returns the metrics of recovery, or nil if m is nil.
+func (m *Metrics) ofRecovery() *recovery.Metrics {
+	if m == nil {
+		return nil
+	}
+	return m.Recovery
+}
+
 // counted implements sources.Deps.Counters.
 func (m *Metrics) counted(stream string, c sources.Counter, label string, n int) {
 	switch {

@@ -160,7 +160,7 @@ func (s *Stream) move(ctx context.Context, o *openStream) error {
 	recovering, stopRecovery := context.WithCancel(ctx)
 	defer stopRecovery()
 	var running sync.WaitGroup
-	guard.Go(ctx, &running, func() { s.recover(recovering, o) })
+	guard.Go(ctx, &running, func() { o.backlog.Run(recovering) })
 	defer o.session.Leave(ctx)
 	guard.Go(ctx, &running, func() { o.session.Run(recovering) })
 	guard.Go(ctx, &running, func() { o.pauses.Run(recovering) })

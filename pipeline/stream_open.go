@@ -17,6 +17,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/adoption"
 	"github.com/stream-arrow/twgd/pipeline/internal/apply"
+	"github.com/stream-arrow/twgd/pipeline/internal/backlog"
 	"github.com/stream-arrow/twgd/pipeline/internal/completeness"
 	"github.com/stream-arrow/twgd/pipeline/internal/diagnosis"
 	"github.com/stream-arrow/twgd/pipeline/internal/follow"
@@ -54,6 +55,7 @@ type openStream struct {
 	slot    int32          // see sources.Deps
 	lanes   []*lane.Lane
 	agents  []*recovery.Agent
+	backlog *backlog.Coordinator
 	sinks   []sinks.Sink
 	rejects *rejectlog.Log
 	misfits *misfits.Ledger
@@ -64,9 +66,6 @@ type openStream struct {
 	session *control.Session // nil without Options.Control
 	notices *notice.Board    // nil if polls cost no request
 	shared  bool             // other nodes recover too, under leases that they share
-
-	reports atomic.Bool // this node is elected to report the backlog
-	resting atomic.Bool // this node does not scan, because the reporter finds no backlog
 
 	quarantine *openQuarantine
 

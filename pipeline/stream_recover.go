@@ -7,16 +7,15 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/change/control"
 	"github.com/stream-arrow/twgd/internal/change/period"
 	"github.com/stream-arrow/twgd/internal/format/avrofile"
-	"github.com/stream-arrow/twgd/internal/process/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/apply"
+	"github.com/stream-arrow/twgd/pipeline/internal/backlog"
 	"github.com/stream-arrow/twgd/pipeline/internal/rejectlog"
 	"github.com/stream-arrow/twgd/pipeline/internal/unresolved"
 	"github.com/stream-arrow/twgd/pipeline/lane"
@@ -41,6 +40,7 @@ func (s *Stream) openRecovery(o *openStream, exclusive bool) {
 			}
 		}})
 	}
+	var all []backlog.Sink
 	for i, l := range o.lanes {
 		var owners func() map[record.Partition]string
 		if o.lendsBacklog(i) {
@@ -51,7 +51,7 @@ func (s *Stream) openRecovery(o *openStream, exclusive bool) {
 		}
 		o.agents = append(o.agents, recovery.New(recovery.Options{
 			Stream: s.cfg.Name, Node: s.opt.client(), Lane: l, Sink: o.sinks[i], Raw: s.replayable(o), Chains: o.extents,
-			Whole:  func() bool { return o.chains == nil || o.resting.Load() || o.chains.Whole() },
+			Whole:  func() bool { return o.chains == nil || o.backlog.Resting() || o.chains.Whole() },
 			Leases: s.opt.Leases, Window: int64(s.cfg.Recovery.Window),
 			Noted: func(ctx context.Context, p record.Partition) (record.SpanSet, error) {
 				return o.raw.NotedCoverage(raw.Polling(ctx), p, l.Name())
@@ -59,7 +59,10 @@ func (s *Stream) openRecovery(o *openStream, exclusive bool) {
 			Orphans: o.raw, Unattended: o.owners.Unattended, Abandoned: o.owners.Abandoned, Owners: owners,
 			Weigh: o.raw.Weigh, Share: s.opt.RecoveryShare, Metrics: s.opt.Metrics.Recovery, Log: s.log.With("sink", l.Name()),
 		}))
+		all = append(all, backlog.Sink{Lane: l, Agent: o.agents[i], Shares: o.sharesBacklog(i), Lends: o.lendsBacklog(i)})
 	}
+	o.backlog = backlog.New(backlog.Options{Stream: s.cfg.Name, Raw: o.raw, Scanner: o.chains, Sinks: all, Leases: s.opt.Leases, Metrics: s.opt.Metrics.ofRecovery(),
+		Shared: o.shared, Ingest: s.opt.Ingest, Recover: s.opt.Recover, HideRejects: s.cfg.hidesReplayed()})
 }
 
 // laneReplays reports whether the lane of a sink writes an offset as a replay.
@@ -75,35 +78,23 @@ func (s *Stream) sharing(o *openStream) func(context.Context) bool {
 	return func(ctx context.Context) bool {
 		ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 		defer cancel()
-		_, err := s.opt.Leases.Observe(ctx, "backlog/stream/"+s.cfg.Name)
+		_, err := s.opt.Leases.Observe(ctx, backlog.ReporterLease(s.cfg.Name))
 		return err == nil
 	}
 }
 
-// reporterLease is how long the node that reports the backlog keeps this role after it has stopped
-// answering.
-const reporterLease = 10 * time.Second
-
-// recover runs the agents until ctx ends, if this node recovers. While the node is elected, it also
-// reports the stream's backlog. A node that is alone has no agents: its lanes fill everything.
-func (s *Stream) recover(ctx context.Context, o *openStream) {
-	var running sync.WaitGroup
-	defer running.Wait()
-	if !o.shared || !s.opt.Ingest { // a recovery node has no partitions other than those that it scans
-		guard.Go(ctx, &running, func() { o.scan(ctx) })
-	} else if o.usesRecovery() {
-		guard.Go(ctx, &running, func() { s.scanWhenNeeded(ctx, o) })
+// extents returns what raw has of the partitions that this node fills or recovers.
+func (o *openStream) extents(ctx context.Context) map[record.Partition]record.Span {
+	if o.chains == nil {
+		return o.intake.Assigned(ctx)
 	}
-	if !o.shared {
-		return
-	}
-	for i, a := range o.agents {
-		if s.recovers(o, i) {
-			guard.Go(ctx, &running, func() { a.Run(rejectlog.WithReplay(ctx, rejectlog.Replay{Hide: s.cfg.hidesReplayed()})) })
+	all := o.chains.Extents(ctx)
+	if all != nil && o.backlog.Resting() {
+		for _, a := range o.owners.Adopted() {
+			all[a.Partition] = a.Raw
 		}
 	}
-	election := s.opt.Leases.Elect("backlog/stream/"+s.cfg.Name, reporterLease)
-	_ = election.Run(ctx, func(ctx context.Context, _ uint64) { s.reportBacklog(ctx, o) })
+	return all
 }
 
 // sharesBacklog reports whether all nodes recover sink i. Otherwise the owner of a partition does.
@@ -116,54 +107,6 @@ func (o *openStream) sharesBacklog(i int) bool {
 func (o *openStream) lendsBacklog(i int) bool {
 	traits := o.sinks[i].Traits()
 	return o.shared && o.relay == nil && traits.Ordered && traits.Replays && !sinks.KeepsLatest(o.sinks[i]) && !o.replicas.Has(o.lanes[i])
-}
-
-// usesRecovery reports whether other nodes than a partition's owner may write some sink.
-func (o *openStream) usesRecovery() bool {
-	for i := range o.agents {
-		if o.sharesBacklog(i) || o.lendsBacklog(i) {
-			return true
-		}
-	}
-	return false
-}
-
-// recovers reports whether this node writes windows of sink i. A node that reads a source borrows no partitions,
-// because it has its own.
-func (s *Stream) recovers(o *openStream, i int) bool {
-	return s.opt.Recover && (o.sharesBacklog(i) || o.lendsBacklog(i) && !s.opt.Ingest)
-}
-
-func (o *openStream) sharedAgents() (out []*recovery.Agent) {
-	for i, a := range o.agents {
-		if o.sharesBacklog(i) {
-			out = append(out, a)
-		}
-	}
-	return out
-}
-
-// reportBacklog reports the stream's backlog. Only the elected node does. It looks for gaps even if it does
-// not recover, because an autoscaler starts recovery nodes only when it sees a backlog.
-func (s *Stream) reportBacklog(ctx context.Context, o *openStream) {
-	o.reports.Store(true)
-	defer o.reports.Store(false)
-	var reporting sync.WaitGroup
-	defer reporting.Wait()
-	for i, a := range o.agents {
-		if !o.sharesBacklog(i) && !o.lendsBacklog(i) {
-			guard.Go(ctx, &reporting, func() { s.opt.Metrics.Recovery.ReportEmpty(ctx, s.cfg.Name, o.lanes[i].Name()) })
-			continue
-		}
-		guard.Go(ctx, &reporting, func() { a.ReportBacklog(ctx) })
-		if !s.recovers(o, i) {
-			guard.Go(ctx, &reporting, func() { a.Watch(ctx) })
-		}
-	}
-	if len(o.sharedAgents()) > 0 {
-		s.announceIdle(ctx, o)
-	}
-	<-ctx.Done() // even without agents, or the nodes would hand the role around
 }
 
 // BacklogStatus is what a sink is behind with: what recovery has left to do for it or, on a node whose

@@ -1,4 +1,4 @@
-package pipeline
+package backlog
 
 import (
 	"context"
@@ -8,8 +8,6 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/process/guard"
 	"github.com/stream-arrow/twgd/internal/process/retry"
-	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/pipeline/recovery"
 	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
@@ -23,34 +21,23 @@ const (
 	leaseCallTimeout  = 3 * time.Second
 )
 
-func (s *Stream) idleLease() string { return "backlog/idle/" + s.cfg.Name }
+func (c *Coordinator) idleLease() string { return "backlog/idle/" + c.opt.Stream }
 
-// extents returns what raw has of the partitions that this node fills or recovers.
-func (o *openStream) extents(ctx context.Context) map[record.Partition]record.Span {
-	if o.chains == nil {
-		return o.intake.Assigned(ctx)
-	}
-	all := o.chains.Extents(ctx)
-	if all != nil && o.resting.Load() {
-		for _, a := range o.owners.Adopted() {
-			all[a.Partition] = a.Raw
-		}
-	}
-	return all
-}
+// Resting reports whether this node has stopped scanning, because the reporter finds no backlog.
+func (c *Coordinator) Resting() bool { return c.resting.Load() }
 
 // scan watches the chains in raw until ctx ends.
-func (o *openStream) scan(ctx context.Context) {
-	if o.chains != nil {
-		o.chains.Run(raw.Polling(ctx))
+func (c *Coordinator) scan(ctx context.Context) {
+	if c.opt.Scanner != nil {
+		c.opt.Scanner.Run(raw.Polling(ctx))
 	}
 }
 
 // scanWhenNeeded starts and stops the scan of a node that reads a source, until ctx ends.
-func (s *Stream) scanWhenNeeded(ctx context.Context, o *openStream) {
+func (c *Coordinator) scanWhenNeeded(ctx context.Context) {
 	for ctx.Err() == nil {
-		if s.checkScanNeeded(ctx, o) {
-			s.scanWhileNeeded(ctx, o)
+		if c.checkScanNeeded(ctx) {
+			c.scanWhileNeeded(ctx)
 		}
 		_ = retry.Sleep(ctx, idlePollInterval) // the loop ends with ctx
 	}
@@ -58,66 +45,66 @@ func (s *Stream) scanWhenNeeded(ctx context.Context, o *openStream) {
 
 // scanWhileNeeded scans until that is no longer needed. The lanes then stop polling the coverage of other nodes'
 // partitions.
-func (s *Stream) scanWhileNeeded(ctx context.Context, o *openStream) {
+func (c *Coordinator) scanWhileNeeded(ctx context.Context) {
 	scanning, stop := context.WithCancel(ctx)
 	defer stop()
 	var running sync.WaitGroup
-	guard.Go(ctx, &running, func() { o.scan(scanning) })
+	guard.Go(ctx, &running, func() { c.scan(scanning) })
 	for retry.Sleep(ctx, idlePollInterval) == nil {
-		if !s.checkScanNeeded(ctx, o) {
+		if !c.checkScanNeeded(ctx) {
 			break
 		}
 	}
 	stop()
 	running.Wait()
-	owned := o.raw.Owned() // erasure and retention need their coverage
-	for _, l := range o.lanes {
-		l.DropAdopted(owned)
+	owned := c.opt.Raw.Owned() // erasure and retention need their coverage
+	for _, k := range c.opt.Sinks {
+		k.Lane.DropAdopted(owned)
 	}
 }
 
-// checkScanNeeded reports whether this node must scan now, and updates o.resting.
-func (s *Stream) checkScanNeeded(ctx context.Context, o *openStream) bool {
-	reports := o.reports.Load()
-	helps := s.opt.Recover && !reports && len(o.sharedAgents()) > 0
-	resting := helps && s.reporterIsIdle(ctx)
-	o.resting.Store(resting)
+// checkScanNeeded reports whether this node must scan now, and updates c.resting.
+func (c *Coordinator) checkScanNeeded(ctx context.Context) bool {
+	reports := c.reports.Load()
+	helps := c.opt.Recover && !reports && c.sharesAny()
+	resting := helps && c.reporterIsIdle(ctx)
+	c.resting.Store(resting)
 	return reports || helps && !resting
 }
 
 // reporterIsIdle reports whether the cluster confirms that the idle lease is held.
-func (s *Stream) reporterIsIdle(ctx context.Context) bool {
+func (c *Coordinator) reporterIsIdle(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, leaseCallTimeout)
 	defer cancel()
-	info, err := s.opt.Leases.Observe(ctx, s.idleLease())
+	info, err := c.opt.Leases.Observe(ctx, c.idleLease())
 	return err == nil && info.Held
 }
 
 // idle reports whether this node knows that no sink has a backlog that other nodes could write.
-func (o *openStream) idle() bool {
-	busy := slices.ContainsFunc(o.sharedAgents(), func(a *recovery.Agent) bool { return !a.Idle() })
-	return !busy && o.chains.Current()
+func (c *Coordinator) idle() bool {
+	busy := slices.ContainsFunc(c.opt.Sinks, func(k Sink) bool { return k.Shares && !k.Agent.Idle() })
+	return !busy && c.opt.Scanner.Current()
 }
 
 // announceIdle holds the idle lease whenever the stream is idle, until ctx ends. Only the reporter calls it.
-func (s *Stream) announceIdle(ctx context.Context, o *openStream) {
+func (c *Coordinator) announceIdle(ctx context.Context) {
 	for retry.Sleep(ctx, idleCheckInterval) == nil {
-		if o.idle() {
-			s.holdIdleLease(ctx, o)
+		if c.idle() {
+			c.holdIdleLease(ctx)
 		}
 	}
 }
 
 // holdIdleLease returns when the stream is no longer idle, or the lease is lost or unavailable. Errors need no
 // handling, because without the lease all nodes scan.
-func (s *Stream) holdIdleLease(ctx context.Context, o *openStream) {
+func (c *Coordinator) holdIdleLease(ctx context.Context) {
 	asking, cancel := context.WithTimeout(ctx, leaseCallTimeout)
 	defer cancel()
-	held, ok, err := s.opt.Leases.Try(asking, s.idleLease(), reporterLease)
+	held, ok, err := c.opt.Leases.Try(asking, c.idleLease(), reporterTTL)
 	if err != nil || !ok {
 		return
 	}
-	for held.Context().Err() == nil && o.idle() {
+	for held.Context().Err() == nil && c.idle() {
 		if retry.Sleep(ctx, idleCheckInterval) != nil {
 			break
 		}
