@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"iter"
-	"math"
 	"slices"
 	"sync"
 	"time"
@@ -16,13 +14,11 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/forget"
-	"github.com/stream-arrow/twgd/pipeline/internal/rejectlog"
+	"github.com/stream-arrow/twgd/pipeline/internal/erasable"
 	"github.com/stream-arrow/twgd/pipeline/internal/relay"
 	"github.com/stream-arrow/twgd/pipeline/internal/replaced"
-	"github.com/stream-arrow/twgd/pipeline/internal/restore"
 	"github.com/stream-arrow/twgd/pipeline/quarantine"
 	"github.com/stream-arrow/twgd/pipeline/schema"
-	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/raw"
 )
@@ -105,44 +101,12 @@ func (c *Config) forgetOptions(bucket, quarantined objstore.Bucket, store *raw.S
 		opt.DecodeKey = c.unmaskedKeyDecoder(bucket)
 	}
 	for i, sink := range all {
-		eraser := ability.Of(sink).Eraser
 		name := c.Sinks[i].Name
-		lists := c.replacedLists(&c.Sinks[i])
-		opt.Sinks = append(opt.Sinks, forget.Sink{Name: name, Eraser: eraser, Files: c.forgetFiles(bucket, store, sink, name, derived.Tap(name)),
-			Rows: forgetRows(sink, derived.Tap(name).OrPlain(bucket, c.Name, name)), Replaced: lists.In(""), ReplacedIn: lists,
-			Examine: examineTables(sink, func() error { return nil })})
+		k := erasable.Sink{Stream: c.Name, Name: name, Sink: sink, Bucket: bucket, Raw: store,
+			Ranges: c.ranges(bucket, store, sink, name), Tap: derived.Tap(name), Replaced: c.replacedLists(&c.Sinks[i])}
+		opt.Sinks = append(opt.Sinks, k.Describe())
 	}
 	return opt
-}
-
-// examineTables returns nil for a sink without tables. The examination calls open first.
-func examineTables(sink sinks.Sink, open func() error) func(context.Context, []record.Partition) (ability.Examination, error) {
-	if ability.Of(sink).Eraser == nil || sink.Traits().Files {
-		return nil
-	}
-	return func(ctx context.Context, partitions []record.Partition) (none ability.Examination, _ error) {
-		err := open()
-		if errors.Is(err, sinks.ErrNotCreated) {
-			return none, nil
-		} else if err != nil {
-			return none, err
-		}
-		return ability.Examine(ctx, sink, partitions, false)
-	}
-}
-
-// forgetRows returns nil for a sink whose rows cannot be read and erased.
-func forgetRows(sink sinks.Sink, tap *tables.Tap) *forget.Rows {
-	can := ability.Of(sink)
-	if can.RowReader == nil || can.Eraser == nil {
-		return nil
-	}
-	rows := &forget.Rows{RowReader: can.RowReader, Coverage: sink.Coverage, Sources: tap.Sources, Replica: sinks.KeepsLatest(sink)}
-	rows.Table = func(topic string) string { return ability.TableName(sink, topic) }
-	if seeker := ability.SeekerOf(sink); seeker != nil {
-		rows.Lookup = seeker.Lookup
-	}
-	return rows
 }
 
 // unmaskedDecoder ignores decode.value.mask: the fields that identify a person are often masked.
@@ -175,35 +139,6 @@ func (c *Config) unmaskedKeyDecoder(bucket objstore.Bucket) func(context.Context
 	}
 }
 
-// forgetFiles returns nil for a sink that writes no files.
-func (c *Config) forgetFiles(bucket objstore.Bucket, store *raw.Store, sink sinks.Sink, name string, tap *tables.Tap) *forget.Files {
-	ranges := c.ranges(bucket, store, sink, name)
-	if ranges == nil {
-		return nil
-	}
-	return &forget.Files{
-		Stored: sink.Coverage,
-		Written: func(ctx context.Context, p record.Partition) (record.SpanSet, error) {
-			state, err := ranges.State(ctx, p)
-			return state.Covered.Within(record.Span{From: state.Reserved.From, To: math.MaxInt64}), err
-		},
-		Rowless: func(ctx context.Context, p record.Partition, within record.Span) (record.SpanSet, error) {
-			set, err := rejectlog.Offsets(ctx, bucket, c.Name, name, p)
-			if err == nil {
-				err = store.Duplicates().Each(ctx, p, within, func(d raw.Duplicate) { set.Add(record.Span{From: d.Offset, To: d.Offset + 1}) })
-			}
-			if err == nil {
-				var ledger restore.Ledger
-				ledger, err = restore.Load(ctx, store, p)
-				set.Union(ledger.Unrelated(name))
-			}
-			empty, emptyErr := tap.Empty(ctx, p)
-			set.Union(record.NewSpanSet(empty...))
-			return set, errors.Join(err, emptyErr)
-		},
-	}
-}
-
 // PreviewForget reports what an erasure request would do; see forget.DryRun.
 func (s *RawReader) PreviewForget(ctx context.Context, selection *forget.Selection, passedOver func(*record.Record)) (forget.Preview, error) {
 	var all []sinks.Sink
@@ -231,82 +166,12 @@ func (s *RawReader) PreviewForget(ctx context.Context, selection *forget.Selecti
 	opt := s.Config.forgetOptions(s.Bucket, quarantined, s.Raw, all, derived)
 	for i, sink := range all {
 		open := sync.OnceValue(func() error { return sink.Open(ctx) })
-		if e := &opt.Sinks[i].Eraser; *e != nil && !sink.Traits().Files { // Open of a file sink would write a probe
-			lazy := lazyEraser{*e, open}
-			*e = lazy
-			opt.Sinks[i].Examine = examineTables(sink, open)
-			if rows := opt.Sinks[i].Rows; rows != nil {
-				rows.RowReader = lazyReader{rows.RowReader, open}
-				rows.Lookup = lazyLookup(ability.SeekerOf(sink), open)
-			}
-			if sweeper := ability.Of(sink).Sweeper; sweeper != nil {
-				*e = lazySweeper{lazy, sweeper}
-			}
-		}
+		erasable.OpenLazily(&opt.Sinks[i], sink, open)
 		if name := opt.Sinks[i].Name; s.Config.Sole() {
 			opt.Raw = relay.Empty{State: s.Raw, End: relay.SinkEnd(s.Raw, name, sink, open, s.Config.ranges(s.Bucket, s.Raw, sink, name))}
 		}
 	}
 	return forget.DryRun(ctx, opt, selection, passedOver)
-}
-
-// lazyEraser connects on the first search, so that a dry run needs a database only for rows that
-// are older than raw.
-type lazyEraser struct {
-	sinks.Eraser
-	open func() error
-}
-
-func (e lazyEraser) Search(ctx context.Context, p record.Partition, q sinks.Query) (none sinks.EraseResult, err error) {
-	if err := e.open(); errors.Is(err, sinks.ErrNotCreated) {
-		return none, nil
-	} else if err != nil {
-		return none, err
-	}
-	return e.Eraser.Search(ctx, p, q)
-}
-
-// lazyReader is like lazyEraser.
-type lazyReader struct {
-	sinks.RowReader
-	open func() error
-}
-
-func (r lazyReader) ReadRows(ctx context.Context, p record.Partition, offsets record.SpanSet) iter.Seq2[sinks.StoredRow, error] {
-	err := r.open()
-	if err == nil {
-		return r.RowReader.ReadRows(ctx, p, offsets)
-	}
-	return func(yield func(sinks.StoredRow, error) bool) {
-		if !errors.Is(err, sinks.ErrNotCreated) {
-			yield(sinks.StoredRow{}, err)
-		}
-	}
-}
-
-// lazyLookup is like lazyEraser. It leaves errors of open to the lazyReader. seeker may be nil.
-func lazyLookup(seeker ability.Seeker, open func() error) func(context.Context, string) (ability.Lookup, error) {
-	return func(ctx context.Context, topic string) (ability.Lookup, error) {
-		if seeker == nil || open() != nil {
-			return ability.ByOffset, nil
-		}
-		return seeker.Lookup(ctx, topic)
-	}
-}
-
-// lazySweeper is a lazyEraser for a sink that is also a sinks.Sweeper.
-type lazySweeper struct {
-	lazyEraser
-	sweeper sinks.Sweeper
-}
-
-func (e lazySweeper) Sweep(ctx context.Context, q sinks.SweepQuery) (none sinks.EraseResult, err error) {
-	if err := e.open(); errors.Is(err, sinks.ErrNotCreated) {
-		return none, nil
-	} else if err != nil {
-		return none, err
-	}
-	return e.sweeper.Sweep(ctx, q)
 }
 
 // versioned names the stores that keep old versions of objects.
