@@ -4,13 +4,11 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/stream-arrow/twgd/dedupset"
-	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/change/control"
 	"github.com/stream-arrow/twgd/internal/process/guard"
@@ -152,62 +150,31 @@ func (s *Stream) work(ctx context.Context) error {
 	return errors.Join(s.move(ctx, o), o.close())
 }
 
-// move runs the intake with its lanes, and concurrently recovery, the quarantine, the keeping of raw,
-// and copies of schemas.
+// move starts the workers, and runs the intake with its lanes until ctx ends and the lanes have drained. It then stops
+// the remaining workers, waits for all of them, flushes what they have buffered, and leaves the control session.
 func (s *Stream) move(ctx context.Context, o *openStream) error {
-	beside, stop := context.WithCancel(context.WithoutCancel(ctx)) // ends later than ctx, because draining lanes still report rejects and coverage
-	defer stop()
-	recovering, stopRecovery := context.WithCancel(ctx)
-	defer stopRecovery()
-	var running sync.WaitGroup
-	guard.Go(ctx, &running, func() { o.backlog.Run(recovering) })
+	draining, endDraining := context.WithCancel(context.WithoutCancel(ctx))
+	defer endDraining()
+	working, stopWorking := context.WithCancel(ctx)
+	defer stopWorking()
 	defer o.session.Leave(ctx)
-	guard.Go(ctx, &running, func() { o.session.Run(recovering) })
-	guard.Go(ctx, &running, func() { o.pauses.Run(recovering) })
-	guard.Go(ctx, &running, func() { o.replicas.Run(recovering) })
-	guard.Go(ctx, &running, func() { o.quarantine.Run(beside) })
-	guard.Go(ctx, &running, func() { o.rejects.Run(beside, o.covered) })
-	guard.Go(ctx, &running, func() { o.raw.Run(beside) })
-	guard.Go(ctx, &running, func() { o.raw.Duplicates().Run(beside) })
-	guard.Go(ctx, &running, func() { o.owners.Run(recovering, o.intake.loop, o.chains.Refresh) })
-	if o.audits != nil {
-		guard.Go(ctx, &running, func() { o.audits.Run(recovering) })
-	}
-	if o.restore != nil {
-		guard.Go(ctx, &running, func() { o.restore.Run(recovering) })
-	}
-	if s.opt.Ingest {
-		guard.Go(ctx, &running, func() { o.trimmer.RetainRaw(recovering) })
-		guard.Go(ctx, &running, func() { o.trimmer.ExpireFiles(recovering) })
-		for i, c := range s.cfg.Sinks {
-			if ability.RowRetention(c.Options) != 0 {
-				guard.Go(ctx, &running, func() { o.trimmer.ExpireRows(recovering, i) })
-			}
+	contexts := map[lifetime]context.Context{untilStop: working, untilDrained: draining}
+	var running sync.WaitGroup
+	for _, w := range s.workers(o) {
+		if w.enabled {
+			guard.Go(ctx, &running, func() { w.run(contexts[w.lifetime]) })
 		}
-		guard.Go(ctx, &running, func() { o.forgetter.Run(recovering) })
-		guard.Go(ctx, &running, func() { s.balance(recovering, o) })
 	}
-	if s.opt.Ingest && s.opt.Flow != nil {
-		guard.Go(ctx, &running, func() { s.regulate(recovering, o) })
-	}
-	if slices.ContainsFunc(s.cfg.Sinks, func(c SinkConfig) bool { return c.Options.Typed() }) {
-		guard.Go(ctx, &running, func() { o.misfits.Run(beside) })
-	}
-	if o.dedup != nil {
-		guard.Go(ctx, &running, func() { o.dedup.spans.Run(beside, s.log) })
-	}
-	if o.schemas != nil {
-		guard.Go(ctx, &running, func() { o.schemas.Run(beside) })
-	}
+	// The tracker is not among the workers, because Begin must return before the tracker and the intake start.
 	if s.opt.Once {
 		o.times.Begin(ctx)
 	}
-	guard.Go(ctx, &running, func() { o.times.Run(recovering) })
+	guard.Go(ctx, &running, func() { o.times.Run(working) })
 	stopped := make(chan time.Time, 1)
-	context.AfterFunc(recovering, func() { stopped <- time.Now() })
+	context.AfterFunc(working, func() { stopped <- time.Now() })
 	err := o.intake.Run(ctx)
-	stopRecovery()
-	stop()
+	stopWorking()
+	endDraining()
 	running.Wait()
 	s.flush(ctx, o, s.opt.Grace/2-time.Since(<-stopped))
 	return err
