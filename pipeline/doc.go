@@ -22,12 +22,16 @@
 //
 //   - Package audit compares the sinks with raw, and package forget erases records from both.
 //   - Packages internal/apply and internal/rebuild make existing rows follow an edit, and repair them.
-//   - Package internal/expiry deletes the old rows of tables.
+//   - Package internal/follow makes replicas follow the schema changes of their source.
+//   - Package internal/trim deletes old records from raw, and old files and rows from sinks.
+//   - Package internal/rejectlog stores and counts the rejects that the lanes report.
 //   - Package internal/completeness finds the time through which each table is complete.
 //
-// Audits, changes and repairs ask package internal/rowstate which offsets should have rows. docs/internals/architecture.md
-// describes the shared packages in the module's own internal folder.
+// Lanes, audits, changes and repairs ask package internal/rowstate which offsets should have rows.
+// docs/internals/architecture.md describes the shared packages in the module's own internal folder.
 //
-// The files config*.go, stream*.go, status*.go and tools*.go have the configuration, the lifecycle, the
-// status and the commands on a stream's data.
+// The files config*.go, stream*.go, status*.go and reader*.go have the configuration, the lifecycle, the
+// status and the commands on a stream's data. stream_open.go creates the parts of a stream, and
+// stream_workers.go lists the goroutines that run beside the intake. intake.go has the [Intake], and
+// trial.go has the [Trial], which runs queries without storing anything.
 package pipeline
