@@ -25,14 +25,33 @@ func (s surface) add(format string, args ...any) { s[fmt.Sprintf(format, args...
 func TestSurface(t *testing.T) {
 	parallelUnlessRecording(t)
 	static := staticSurface(t)
+	observed := surface{}
 	eachRelease(t, static.record, func(t *testing.T, release string) {
 		current := static.observe(t, release)
-		for fact := range strings.Lines(readFile(t, release, "surface.txt")) {
-			if fact = strings.TrimSpace(fact); !current[fact] {
-				t.Errorf("removed or changed: %s", fact)
-			}
+		current.expectFactsOf(t, release)
+		maps.Copy(observed, current)
+	}, leftToLongTests()...)
+	// All releases have stored the same records, so these facts need no node of their own.
+	for _, release := range leftToLongTests() {
+		t.Run(release, func(t *testing.T) { observed.expectFactsOf(t, filepath.Join(releases, release)) })
+	}
+}
+
+func TestSurfaceOfIntermediateReleases_Long(t *testing.T) {
+	static := staticSurface(t)
+	eachRelease(t, static.record, func(t *testing.T, release string) {
+		static.observe(t, release).expectFactsOf(t, release)
+	}, notIntermediate(t)...)
+}
+
+// expectFactsOf checks that s has all facts of a release.
+func (s surface) expectFactsOf(t *testing.T, release string) {
+	for line := range strings.Lines(readFile(t, release, "surface.txt")) {
+		fact := strings.TrimSpace(line)
+		if !s[fact] {
+			t.Errorf("removed or changed: %s", fact)
 		}
-	})
+	}
 }
 
 func (s surface) record(t *testing.T, release string) {
