@@ -44,7 +44,7 @@ func startRollout(t *testing.T, release string, edits ...func(*fleet.Options, *h
 
 func TestRollingUpgradeAndRollback(t *testing.T) {
 	t.Parallel()
-	for _, release := range []string{"0.2.0", "0.3.0", "0.4.0", "0.5.0"} {
+	for _, release := range []string{"0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"} {
 		t.Run(release, func(t *testing.T) { upgradeAndRollBack(t, release) })
 	}
 }

@@ -30,7 +30,7 @@ var (
 		"flight_upload", "flight_download", "rabbitmq", "amqp"}, fileStreams...)
 )
 
-// TestConnectors covers what connectors.yaml, replicas.yaml, unfinished.yaml and requests.yaml in testdata configure.
+// TestConnectors covers what connectors.yaml, replicas.yaml, unfinished.yaml, requests.yaml and the folder markers in testdata configure.
 func TestConnectors(t *testing.T) {
 	parallelUnlessRecording(t)
 	checkConnectors(t, leftToLongTests())
@@ -65,6 +65,9 @@ func checkConnectors(t *testing.T, skipped []string) {
 	})
 	t.Run("requests", func(t *testing.T) {
 		eachRelease(t, recordRequests, s.continueRequests, except(onlyKafka, "0.2.0", "0.3.0", "0.4.0")...)
+	})
+	t.Run("markers", func(t *testing.T) {
+		eachRelease(t, recordMarkers, s.continueMarkers, except(onlyKafka, "0.2.0", "0.3.0", "0.4.0", "0.5.0")...)
 	})
 }
 

@@ -95,7 +95,7 @@ func (d *deployment) pack(file string) {
 	dump, err := servers.DumpPostgres(d.Context(), d.env["DSN"])
 	harness.Must(d, err)
 	writeFile(d.T, d.path("postgres.sql"), dump)
-	for _, pattern := range []string{"*/*/lock", "*/lock", "node/events.jsonl"} { // they name this host and its paths
+	for _, pattern := range []string{"*/*/lock", "*/lock", "node*/events.jsonl"} { // they name this host and its paths
 		for _, local := range d.glob(pattern) {
 			harness.Must(d, os.Remove(local))
 		}

@@ -8,6 +8,7 @@
 //	replicas.zip    the same for testdata/replicas.yaml, from 0.3.0 on
 //	unfinished.zip  the same for testdata/unfinished.yaml, from 0.4.0 on
 //	requests.zip    the same for testdata/requests.yaml, from 0.5.0 on
+//	markers.zip     the same for the files in testdata/markers, from 0.6.0 on
 //	surface.txt     its config keys, commands, flags, exit codes, routes, JSON fields and metrics
 //	api.zip.zst     the export data of its public Go packages
 //
@@ -105,7 +106,7 @@ func eachRelease(t *testing.T, record, check func(t *testing.T, release string),
 }
 
 // intermediate lists the releases after 0.2.0 and before the newest one. Only the long tests continue their stored data.
-var intermediate = []string{"0.3.0", "0.4.0"}
+var intermediate = []string{"0.3.0", "0.4.0", "0.5.0"}
 
 // leftToLongTests returns the releases that `make compat` skips. A recording skips none.
 func leftToLongTests() []string {

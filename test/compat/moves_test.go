@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// groups has the folders below internal whose packages the recorded releases had directly in internal.
+// groups has the folders below internal whose packages the releases up to 0.5.0 had directly in internal.
 var groups = map[string]string{
 	"change":   "control filememo merged pathmask period permit recast refill remedy removal",
 	"client":   "awsapi awskeys httpretry iceberg iceberg/catalog kafkaconn oauth pgconnect pulsarconn tlsfiles",

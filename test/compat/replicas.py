@@ -1,6 +1,6 @@
-"""Reads the sinks of testdata/replicas.yaml, unfinished.yaml and requests.yaml. It follows the prelude of
+"""Reads the sinks of testdata/replicas.yaml, unfinished.yaml, requests.yaml and markers/*.yaml. It follows the prelude of
 servers.IcebergServer.Python. The input maps "reader place" to the columns to return."""
-import glob, gzip, json, sys
+import datetime, glob, gzip, json, sys
 import pyarrow as pa, pyarrow.parquet as pq
 
 state, dsn, broker, deltalake_path = sys.argv[1:]
@@ -66,6 +66,20 @@ def kafka(topic):
 
 def compacted(topic):
     return {message.key(): json.loads(message.value()) for message in messages(topic)}.values()
+
+
+def times_since(earliest):
+    """Reads the completeness times of markers/times.yaml as the manual describes it, and omits those before a time."""
+    from deltalake import DeltaTable
+    key = "twgd.complete-through.times."
+    [file] = glob.glob(f"{glob.escape(state)}/lake/times/*/_twg_complete")
+    commits = [commit.get("operationParameters", {}) for commit in DeltaTable(f"{state}/delta/times").history()]  # the newest first
+    [row] = [row for row in postgres("_twg_complete") if row["stream"] == "times"]
+    times = {"lake": open(file).read().strip(),
+             "delta": next(commit[key + "delta"] for commit in commits if key + "delta" in commit),
+             "iceberg": catalog().load_table("sales.times").current_snapshot().summary[key + "iceberg"],
+             "db": row["complete_through"].astimezone(datetime.timezone.utc).strftime("%Y-%m-%dT%H:%M:%SZ")}
+    return [{"sink": sink, "time": time} for sink, time in times.items() if time >= earliest]  # all have the same form
 
 
 def lines(sink, columns):

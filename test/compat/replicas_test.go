@@ -146,13 +146,19 @@ func (w *warehouse) compareSinks(expectations ...expectation) {
 			columns[sink] = e.columns
 		}
 	}
-	deltalake, err := servers.DeltaPythonPath(w.Context())
-	harness.Must(w, err)
-	var got map[string][]string
-	harness.Must(w, w.catalog.Python(w.Context(), replicasScript, columns, &got, w.state, w.env["DSN"], w.env["BROKER"], deltalake))
+	got := w.readSinks(columns)
 	for _, e := range expectations {
 		for _, sink := range e.sinks {
 			w.compareLines(sink, got[sink], e.rows)
 		}
 	}
+}
+
+// readSinks runs replicas.py, and returns the sorted rows of each sink that columns has as a key.
+func (w *warehouse) readSinks(columns map[string]string) (rows map[string][]string) {
+	w.Helper()
+	deltalake, err := servers.DeltaPythonPath(w.Context())
+	harness.Must(w, err)
+	harness.Must(w, w.catalog.Python(w.Context(), replicasScript, columns, &rows, w.state, w.env["DSN"], w.env["BROKER"], deltalake))
+	return rows
 }
