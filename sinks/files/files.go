@@ -15,7 +15,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/table/topicname"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/lake"
+	"github.com/stream-arrow/twgd/sinks/internal/filesink"
 	"github.com/stream-arrow/twgd/sinks/internal/metacol"
 	"github.com/stream-arrow/twgd/sinks/internal/rowfile"
 )
@@ -38,7 +38,7 @@ type Config struct {
 }
 
 // RollConfig says when a file is closed: at a size in Bytes, a number of Rows, or an Age.
-type RollConfig lake.RollConfig
+type RollConfig filesink.RollConfig
 
 var (
 	_ sinks.Completer       = (*Config)(nil)
@@ -59,7 +59,7 @@ func (c *Config) Complete(stream sinks.StreamInfo, given func(key string) bool) 
 func (*Config) CheckDerived(bool) string { return "" }
 
 // CheckVolatile implements sinks.VolatileChecker.
-func (c *Config) CheckVolatile() string { return lake.Partitionings[c.PartitionBy].CheckVolatile() }
+func (c *Config) CheckVolatile() string { return filesink.Partitionings[c.PartitionBy].CheckVolatile() }
 
 // Check reports keys that do not fit together.
 func (c *Config) Check(report func(key, found, problem string)) {
@@ -97,7 +97,7 @@ func (c *Config) CommitAt() sinks.Roll {
 }
 
 // Scratch implements ability.Rehearsable.
-func (c *Config) Scratch(name string) ability.Scratch { return lake.Scratch(c.To, name, "format") }
+func (c *Config) Scratch(name string) ability.Scratch { return filesink.Scratch(c.To, name, "format") }
 
 // New implements sinks.Config.
 func (c *Config) New(ctx context.Context, d sinks.Deps) (sinks.Sink, error) {
@@ -112,14 +112,14 @@ func (c *Config) New(ctx context.Context, d sinks.Deps) (sinks.Sink, error) {
 	return s, nil
 }
 
-func (c *Config) newSink(bucket objstore.Bucket, d sinks.Deps) (*lake.Sink, error) {
-	by := lake.Partitionings[c.PartitionBy]
+func (c *Config) newSink(bucket objstore.Bucket, d sinks.Deps) (*filesink.Sink, error) {
+	by := filesink.Partitionings[c.PartitionBy]
 	files, err := rowfile.New(rowfile.Options{Bucket: bucket, Format: c.Format, Compression: c.Compression, FolderKeys: by.Keys()})
 	if err != nil {
 		return nil, err
 	}
 	f := &format{Format: files, bucket: bucket}
-	f.sink = lake.New(lake.Options{Kind: "files", Target: string(c.To), Bucket: bucket, Stream: d.Stream, Suffix: files.Suffix(),
+	f.sink = filesink.New(filesink.Options{Kind: "files", Target: string(c.To), Bucket: bucket, Stream: d.Stream, Suffix: files.Suffix(),
 		Typed: c.Typed(), Indexed: d.Indexed, Volatile: c.volatile, Retain: time.Duration(c.Retain), ReadOnly: d.ReadOnly, Log: d.Log,
 		By: by, SpoolDir: d.SpoolDir, SpillMemory: min(max(d.Queue/16, 512<<10), 16<<20)}, f)
 	f.sink.Name, f.sink.Resumes = d.Name, d.Resumes
@@ -127,15 +127,15 @@ func (c *Config) newSink(bucket objstore.Bucket, d sinks.Deps) (*lake.Sink, erro
 	return f.sink, nil
 }
 
-// format implements lake.Format.
+// format implements filesink.Format.
 type format struct {
 	*rowfile.Format
-	sink   *lake.Sink
+	sink   *filesink.Sink
 	bucket objstore.Bucket
 }
 
 // Open also reads the files that a conversion from another format replaces.
-func (f *format) Open(ctx context.Context, e lake.Entry) (lake.File, error) {
+func (f *format) Open(ctx context.Context, e filesink.Entry) (filesink.File, error) {
 	_, suffix, _ := strings.Cut(e.Key[strings.LastIndexByte(e.Key, '-')+1:], ".")
 	name, packed, _ := strings.Cut(suffix, ".")
 	if !f.sink.Converting() || rowfile.Compressions(name) == nil {

@@ -20,7 +20,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/lake"
+	"github.com/stream-arrow/twgd/sinks/internal/filesink"
 	"github.com/stream-arrow/twgd/sinks/parquet"
 	"github.com/stream-arrow/twgd/sinks/sinktest"
 )
@@ -75,13 +75,13 @@ func (s stage) Replace(ctx context.Context, key string) error {
 	return s.Stage.Replace(ctx, key)
 }
 
-func (b *store) sink(t *testing.T, c Config, indexed bool) *lake.Sink {
+func (b *store) sink(t *testing.T, c Config, indexed bool) *filesink.Sink {
 	s, err := c.newSink(b, sinks.Deps{Stream: "orders", Indexed: indexed, SpoolDir: t.TempDir()})
 	must(t, err)
 	return s
 }
 
-func (b *store) open(t *testing.T, c Config) *lake.Sink {
+func (b *store) open(t *testing.T, c Config) *filesink.Sink {
 	s := b.sink(t, c, false)
 	must(t, s.Open(t.Context()))
 	return s
@@ -90,7 +90,7 @@ func (b *store) open(t *testing.T, c Config) *lake.Sink {
 var everything = record.NewSpanSet(record.Span{To: math.MaxInt64})
 
 // rowsOf returns the stored rows of p as objects.
-func rowsOf(t *testing.T, s *lake.Sink, p record.Partition) (rows []datum.Value) {
+func rowsOf(t *testing.T, s *filesink.Sink, p record.Partition) (rows []datum.Value) {
 	for row, err := range s.ReadRows(t.Context(), p, everything) {
 		must(t, err)
 		object := datum.Value{Kind: datum.Object}

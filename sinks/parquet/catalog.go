@@ -15,7 +15,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/lake"
+	"github.com/stream-arrow/twgd/sinks/internal/filesink"
 )
 
 // catalog keeps a Glue table for the folder of each topic. A commit updates the table before it stores
@@ -33,7 +33,7 @@ type catalogTable struct {
 	busy    chan struct{} // a lock for which a commit can stop waiting
 	stored  glue.Stored
 	layouts map[*layout]bool
-	periods map[lake.Period]bool
+	periods map[filesink.Period]bool
 	scanned bool // periods includes the folders that existed before
 }
 
@@ -58,13 +58,13 @@ func (c *catalog) table(folder string) *catalogTable {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.tables[folder] == nil {
-		c.tables[folder] = &catalogTable{busy: make(chan struct{}, 1), layouts: map[*layout]bool{}, periods: map[lake.Period]bool{}}
+		c.tables[folder] = &catalogTable{busy: make(chan struct{}, 1), layouts: map[*layout]bool{}, periods: map[filesink.Period]bool{}}
 	}
 	return c.tables[folder]
 }
 
 // register makes the table of p's topic show files with this layout in these periods.
-func (s *Sink) register(ctx context.Context, p record.Partition, l *layout, periods []lake.Period) error {
+func (s *Sink) register(ctx context.Context, p record.Partition, l *layout, periods []filesink.Period) error {
 	if s.catalog == nil {
 		return nil
 	}
@@ -74,7 +74,7 @@ func (s *Sink) register(ctx context.Context, p record.Partition, l *layout, peri
 	case t.busy <- struct{}{}:
 		defer func() { <-t.busy }()
 	case <-ctx.Done():
-		return lake.Classify("wait for the Glue catalog", context.Cause(ctx))
+		return filesink.Classify("wait for the Glue catalog", context.Cause(ctx))
 	}
 	err := s.syncColumns(ctx, t, p, l)
 	if err == nil && s.by != 0 {
@@ -100,9 +100,9 @@ func (s *Sink) syncColumns(ctx context.Context, t *catalogTable, p record.Partit
 		s.options.Log.Warn("Glue cannot express the name or type of some fields; they are only in the files", "table", want.Name, "fields", leftOut)
 	}
 	if !stored.Same(t.stored) {
-		t.periods, t.scanned = map[lake.Period]bool{}, false
+		t.periods, t.scanned = map[filesink.Period]bool{}, false
 	}
-	if len(t.layouts) >= lake.ManyShapes {
+	if len(t.layouts) >= filesink.ManyShapes {
 		clear(t.layouts)
 	}
 	t.stored, t.layouts[l] = stored, true
@@ -111,7 +111,7 @@ func (s *Sink) syncColumns(ctx context.Context, t *catalogTable, p record.Partit
 
 // syncPeriods registers periods. The first time it adds those of all existing folders, since the table
 // may be newer than the files.
-func (s *Sink) syncPeriods(ctx context.Context, t *catalogTable, folder string, periods []lake.Period) error {
+func (s *Sink) syncPeriods(ctx context.Context, t *catalogTable, folder string, periods []filesink.Period) error {
 	if !t.scanned {
 		existing, err := s.storedPeriods(ctx, folder, "", len(s.by.Keys()))
 		if err != nil {
@@ -119,7 +119,7 @@ func (s *Sink) syncPeriods(ctx context.Context, t *catalogTable, folder string, 
 		}
 		periods = append(existing, periods...)
 	}
-	periods = slices.Compact(slices.DeleteFunc(slices.Sorted(slices.Values(periods)), func(at lake.Period) bool { return t.periods[at] }))
+	periods = slices.Compact(slices.DeleteFunc(slices.Sorted(slices.Values(periods)), func(at filesink.Period) bool { return t.periods[at] }))
 	for batch := range slices.Chunk(periods, glue.MaxPartitions) {
 		partitions := make([]glue.Partition, len(batch))
 		for i, at := range batch {
@@ -137,7 +137,7 @@ func (s *Sink) syncPeriods(ctx context.Context, t *catalogTable, folder string, 
 }
 
 // storedPeriods returns the periods whose folders are depth levels below a folder within that of a topic.
-func (s *Sink) storedPeriods(ctx context.Context, topic, below string, depth int) (out []lake.Period, err error) {
+func (s *Sink) storedPeriods(ctx context.Context, topic, below string, depth int) (out []filesink.Period, err error) {
 	if depth == 0 {
 		if at, ok := s.by.ParseFolder(below); ok {
 			out = append(out, at)
@@ -146,7 +146,7 @@ func (s *Sink) storedPeriods(ctx context.Context, topic, below string, depth int
 	}
 	dirs, err := s.options.Bucket.Dirs(ctx, topic+below)
 	if err != nil {
-		return nil, lake.Classify("list "+topic+below, err)
+		return nil, filesink.Classify("list "+topic+below, err)
 	}
 	for _, dir := range dirs {
 		more, err := s.storedPeriods(ctx, topic, below+dir+"/", depth-1)
@@ -190,7 +190,7 @@ func (s *Sink) ColumnTypes(ctx context.Context, topic string, fields []string) (
 	return types, nil
 }
 
-// Retype implements lake.Catalog.
+// Retype implements filesink.Catalog.
 func (f format) Retype(ctx context.Context, g ability.Goal, dry bool) (changes []string, _ error) {
 	s := f.sink
 	for _, p := range record.Topics(g.Partitions) {

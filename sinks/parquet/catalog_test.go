@@ -22,8 +22,8 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/filesink"
 	released "github.com/stream-arrow/twgd/sinks/internal/glue"
-	"github.com/stream-arrow/twgd/sinks/internal/lake"
 	"github.com/stream-arrow/twgd/sinks/internal/metacol"
 )
 
@@ -237,9 +237,9 @@ func TestGlueGetsExistingPartitions(t *testing.T) {
 	noError(t, l.send("4"))
 	g.expect(t, "[{n bigint }]", "1234", "BatchCreatePartition GetTable CreateTable GetTable BatchCreatePartition")
 
-	many := make([]lake.Period, 250)
+	many := make([]filesink.Period, 250)
 	for i := range many {
-		many[i] = lake.Period(i)
+		many[i] = filesink.Period(i)
 	}
 	layout, err := l.newLayout(l.shape, metacol.Layout{Omit: metacol.KeyOnly})
 	noError(t, err)

@@ -12,8 +12,8 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/table/topicname"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/filesink"
 	released "github.com/stream-arrow/twgd/sinks/internal/glue"
-	"github.com/stream-arrow/twgd/sinks/internal/lake"
 	"github.com/stream-arrow/twgd/sinks/internal/metacol"
 )
 
@@ -36,7 +36,7 @@ type Config struct {
 }
 
 // RollConfig says when a file is closed: at a size in Bytes, a number of Rows, or an Age.
-type RollConfig lake.RollConfig
+type RollConfig filesink.RollConfig
 
 var (
 	_ sinks.Completer = (*Config)(nil)
@@ -56,13 +56,13 @@ func (c *Config) Complete(stream sinks.StreamInfo, given func(key string) bool) 
 func (*Config) CheckDerived(bool) string { return "" }
 
 // CheckVolatile implements sinks.VolatileChecker.
-func (c *Config) CheckVolatile() string { return lake.Partitionings[c.PartitionBy].CheckVolatile() }
+func (c *Config) CheckVolatile() string { return filesink.Partitionings[c.PartitionBy].CheckVolatile() }
 
 // Check reports keys that do not fit together.
 func (c *Config) Check(report func(key, found, problem string)) {
 	topicname.CheckPlaceholders(report, "to", string(c.To), topicname.URL)
 	c.metadata().Check(c.Typed(), report)
-	if c.Types == "native" && (lake.Partitionings[c.PartitionBy] != 0 || c.Glue.Database != "") {
+	if c.Types == "native" && (filesink.Partitionings[c.PartitionBy] != 0 || c.Glue.Database != "") {
 		report("types", "", "partition_by and glue need portable types; remove types: native")
 	}
 	g := glue.Config(c.Glue)

@@ -15,7 +15,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/lake"
+	"github.com/stream-arrow/twgd/sinks/internal/filesink"
 	"github.com/stream-arrow/twgd/sinks/sinktest"
 )
 
@@ -215,7 +215,7 @@ func loadOf(t testing.TB, s *Sink, batches ...*sinks.Batch) sinks.Writer {
 }
 
 // encoderOf returns the encoder of a load with these columns.
-func encoderOf(t testing.TB, s *Sink, shape *column.Shape, out *lake.Spool) *encoder {
+func encoderOf(t testing.TB, s *Sink, shape *column.Shape, out *filesink.Spool) *encoder {
 	t.Helper()
 	l, err := s.lake.LayoutFor(shape)
 	if err != nil {
@@ -238,7 +238,7 @@ func (s *Sink) key(p record.Partition, span record.Span) string {
 	return s.folder(p) + spanName(span) + ".parquet"
 }
 
-func (s *Sink) periodKey(p record.Partition, span record.Span, at lake.Period) string {
+func (s *Sink) periodKey(p record.Partition, span record.Span, at filesink.Period) string {
 	return s.lake.TopicFolder(p) + s.by.Folder(at) + path.Base(p.Path()) + "-" + spanName(span) + ".parquet"
 }
 

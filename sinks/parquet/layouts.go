@@ -7,7 +7,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/lake"
+	"github.com/stream-arrow/twgd/sinks/internal/filesink"
 	"github.com/stream-arrow/twgd/sinks/internal/metacol"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 )
@@ -29,7 +29,7 @@ func (s *Sink) encoding(types typeSet) parquetfile.Options {
 	return parquetfile.Options{Compression: s.options.Compression, Types: types, PageSize: s.pageSize}
 }
 
-// layout is the encoder's layout with the footer entries that the sink adds for it. It implements lake.Layout.
+// layout is the encoder's layout with the footer entries that the sink adds for it. It implements filesink.Layout.
 type layout struct {
 	*parquetfile.Layout
 	sink       *Sink
@@ -51,24 +51,24 @@ func (s *Sink) newLayout(shape *column.Shape, metadata metacol.Layout) (_ *layou
 	return l, err
 }
 
-func (l *layout) Refusals(b *sinks.Batch) (out []lake.Refusal) {
+func (l *layout) Refusals(b *sinks.Batch) (out []filesink.Refusal) {
 	for i := range b.Records {
 		if detail := l.Refusal(&b.Records[i]); detail != "" {
-			out = append(out, lake.Refusal{Row: i, Reason: sinks.ReasonSink, Detail: detail})
+			out = append(out, filesink.Refusal{Row: i, Reason: sinks.ReasonSink, Detail: detail})
 		}
 	}
 	return out
 }
 
-func (l *layout) Announce(ctx context.Context, p record.Partition, periods []lake.Period) error {
+func (l *layout) Announce(ctx context.Context, p record.Partition, periods []filesink.Period) error {
 	return l.sink.register(ctx, p, l, periods)
 }
 
-func (l *layout) NewEncoder(out *lake.Spool) lake.Encoder {
+func (l *layout) NewEncoder(out *filesink.Spool) filesink.Encoder {
 	return &encoder{parquetfile.NewWriter(l.Layout, out, l.sink.options.RowGroup, &l.sink.ratio), l}
 }
 
-// encoder implements lake.Encoder.
+// encoder implements filesink.Encoder.
 type encoder struct {
 	*parquetfile.Writer
 	layout *layout
@@ -76,7 +76,7 @@ type encoder struct {
 
 func (e *encoder) Add(b *sinks.Batch, from, to int) { e.Writer.Add(b, from, to, nil) }
 
-func (e *encoder) Finish(f lake.Footer) error {
+func (e *encoder) Finish(f filesink.Footer) error {
 	_, err := e.Writer.Finish(append(describe(f, e.layout.Types()), e.layout.fieldNames...))
 	return err
 }
@@ -97,7 +97,7 @@ func (s *Sink) logCollision(c parquetfile.Collision, types typeSet) {
 	if s.logged[c] {
 		return
 	}
-	if len(s.logged) >= lake.ManyShapes {
+	if len(s.logged) >= filesink.ManyShapes {
 		clear(s.logged)
 	}
 	s.logged[c] = true

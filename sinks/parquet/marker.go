@@ -8,14 +8,14 @@ import (
 	"strings"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
-	"github.com/stream-arrow/twgd/sinks/internal/lake"
+	"github.com/stream-arrow/twgd/sinks/internal/filesink"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 )
 
 // markerPrefix, followed by the name of a type set, is an object in the stream's folder. It keeps
 // the sink's types when all files have expired or been moved. Readers of the folder skip it, some
 // because it is empty and others because of the underscore.
-const markerPrefix = lake.TypesMarker
+const markerPrefix = filesink.TypesMarker
 
 // types returns the type set of new files. Open selects it.
 func (s *Sink) types() typeSet { return typeSet(s.selected.Load()) }
@@ -33,10 +33,10 @@ func (s *Sink) selectTypes(ctx context.Context) error {
 		return err
 	}
 	if existing == native && s.needsPortable() {
-		return lake.Differs("partition_by and glue need portable types, but the folder %s/ uses native types", s.options.Stream)
+		return filesink.Differs("partition_by and glue need portable types, but the folder %s/ uses native types", s.options.Stream)
 	}
 	if want := typeSets[s.options.Types]; want != 0 && existing != 0 && want != existing {
-		return lake.Differs("types is %s, but the folder %s/ already uses %s types and readers cannot combine the two", want, s.options.Stream, existing)
+		return filesink.Differs("types is %s, but the folder %s/ already uses %s types and readers cannot combine the two", want, s.options.Stream, existing)
 	}
 	if err := s.lake.Adopt(ctx, existing != 0); err != nil {
 		return err
@@ -55,7 +55,7 @@ func (s *Sink) selectTypes(ctx context.Context) error {
 func (s *Sink) needsPortable() bool { return s.by != 0 || s.catalog != nil }
 
 func (s *Sink) markTypes(ctx context.Context, t typeSet) error {
-	return lake.Mark(ctx, s.lake, s.markerKey(t), s.markedTypes)
+	return filesink.Mark(ctx, s.lake, s.markerKey(t), s.markedTypes)
 }
 
 // markedTypes returns the type set that the marker names, or 0 if there is no marker.
@@ -68,7 +68,7 @@ func (s *Sink) markedTypes(ctx context.Context) (marked typeSet, err error) {
 	for _, e := range listed {
 		t := typeSets[strings.TrimPrefix(e.Key, prefix)]
 		if t != 0 && marked != 0 {
-			return 0, lake.Blocked(fmt.Sprintf("both %s and %s exist: configure the same types on all nodes, then delete both objects", s.markerKey(native), s.markerKey(portable)))
+			return 0, filesink.Blocked(fmt.Sprintf("both %s and %s exist: configure the same types on all nodes, then delete both objects", s.markerKey(native), s.markerKey(portable)))
 		}
 		marked = cmp.Or(marked, t)
 	}
@@ -82,7 +82,7 @@ func (s *Sink) typesOfFiles(ctx context.Context) (found typeSet, err error) {
 	root := s.options.Stream + "/"
 	dirs, err := s.options.Bucket.Dirs(ctx, root)
 	if err != nil {
-		return 0, lake.Classify("list "+root, err)
+		return 0, filesink.Classify("list "+root, err)
 	}
 	folders := []string{root}
 	for _, dir := range dirs {
@@ -91,15 +91,15 @@ func (s *Sink) typesOfFiles(ctx context.Context) (found typeSet, err error) {
 		}
 	}
 	for _, folder := range folders {
-		listed, err := s.options.Bucket.List(ctx, folder, "", lake.SampleSize)
+		listed, err := s.options.Bucket.List(ctx, folder, "", filesink.SampleSize)
 		if err != nil {
-			return 0, lake.Classify("list "+folder, err)
+			return 0, filesink.Classify("list "+folder, err)
 		}
 		for _, e := range listed {
 			stated, ours, err := s.typesOfFile(ctx, e)
 			switch {
 			case err != nil && !parquetfile.Unreadable(err) && !errors.Is(err, objstore.ErrArchived):
-				return 0, lake.Classify("read "+e.Key, err)
+				return 0, filesink.Classify("read "+e.Key, err)
 			case stated != 0:
 				return stated, nil
 			case ours:

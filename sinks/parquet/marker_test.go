@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/lake"
+	"github.com/stream-arrow/twgd/sinks/internal/filesink"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 )
 
@@ -71,7 +71,7 @@ func TestSinkKeepsItsTypes(t *testing.T) {
 			case "corrupt":
 				noError(t, b.Replace(ctx, key, []byte("PAR1")))
 			case "after foreign objects":
-				for i := range lake.SampleSize {
+				for i := range filesink.SampleSize {
 					noError(t, b.Create(ctx, fmt.Sprint("orders/a/", i), nil))
 				}
 			}

@@ -5,13 +5,13 @@ import (
 	"strconv"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
-	"github.com/stream-arrow/twgd/sinks/internal/lake"
+	"github.com/stream-arrow/twgd/sinks/internal/filesink"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 )
 
 // collisionsOf returns the fields that need another name. Readers replace a column with the partition
 // column of the same name, so these count as the oldest fields.
-func collisionsOf(by lake.Partitioning, shape *column.Shape) []parquetfile.Collision {
+func collisionsOf(by filesink.Partitioning, shape *column.Shape) []parquetfile.Collision {
 	all := &column.Shape{Fields: slices.Clone(shape.Fields)}
 	for _, key := range by.Keys() {
 		all.Fields = append(all.Fields, column.Field{ID: -1, Name: key})

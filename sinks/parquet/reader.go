@@ -13,7 +13,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/lake"
+	"github.com/stream-arrow/twgd/sinks/internal/filesink"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 )
 
@@ -45,8 +45,8 @@ func (s *Sink) openAny(ctx context.Context, e Entry) (*reader, error) {
 	return &reader{File: f, sink: s, span: e.Span}, nil
 }
 
-// Footer implements lake.File.
-func (r *reader) Footer() (_ *lake.Footer, err error) {
+// Footer implements filesink.File.
+func (r *reader) Footer() (_ *filesink.Footer, err error) {
 	defer r.Damaged(&err)
 	if r.footer, r.types, err = parseFooter(r.Reader); err != nil {
 		return nil, err
@@ -64,20 +64,20 @@ func (r *reader) Footer() (_ *lake.Footer, err error) {
 	return new(r.footer.withMask(mask)), nil
 }
 
-// Form implements lake.File.
-func (r *reader) Form() (lake.Form, error) {
+// Form implements filesink.File.
+func (r *reader) Form() (filesink.Form, error) {
 	if _, err := r.Footer(); err != nil {
-		return lake.Form{}, err
+		return filesink.Form{}, err
 	}
-	return lake.Form{Typed: r.Typed(), Indexed: r.Indexed(), Empty: r.footer.Rows == 0}, nil
+	return filesink.Form{Typed: r.Typed(), Indexed: r.Indexed(), Empty: r.footer.Rows == 0}, nil
 }
 
-// Groups implements lake.File.
-func (r *reader) Groups(visit func(lake.Group) error) error {
+// Groups implements filesink.File.
+func (r *reader) Groups(visit func(filesink.Group) error) error {
 	return r.File.Groups(func(g *file.RowGroupReader) error { return visit(group{g}) })
 }
 
-// Rows implements lake.File.
+// Rows implements filesink.File.
 func (r *reader) Rows(ctx context.Context, yield func(sinks.StoredRow) bool) error {
 	var err error
 	more := true
@@ -106,13 +106,13 @@ func (r *reader) yieldGroup(i int, g *parquetfile.GroupRows, yield func(sinks.St
 	return true, nil
 }
 
-// Copy implements lake.File.
-func (r *reader) Copy(out *lake.Spool, drop []bool, f lake.Footer) error {
+// Copy implements filesink.File.
+func (r *reader) Copy(out *filesink.Spool, drop []bool, f filesink.Footer) error {
 	_, err := r.File.Copy(out, r.sink.encoding(r.types), drop, describe(f, r.types))
 	return err
 }
 
-// group is a row group. It implements lake.Group.
+// group is a row group. It implements filesink.Group.
 type group struct{ *file.RowGroupReader }
 
 func (g group) Len() int { return int(g.NumRows()) }
@@ -205,7 +205,7 @@ func (p *parser) number(key string) int64 {
 }
 
 // describe returns the keys and values of the footer.
-func describe(f lake.Footer, types typeSet) [][2]string {
+func describe(f filesink.Footer, types typeSet) [][2]string {
 	p := f.Partition
 	keys := [][2]string{
 		{keyFormat, strconv.Itoa(int(types))},

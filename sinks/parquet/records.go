@@ -10,7 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/parquet/file"
 
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/sinks/internal/lake"
+	"github.com/stream-arrow/twgd/sinks/internal/filesink"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 )
 
@@ -19,12 +19,12 @@ import (
 func (s *Sink) ReadFile(ctx context.Context, e Entry, f func(record.ID, *record.Record) error) (Footer, error) {
 	r, err := s.openFile(ctx, e)
 	if err != nil {
-		return Footer{}, lake.Classify("read "+e.Key, err)
+		return Footer{}, filesink.Classify("read "+e.Key, err)
 	}
 	for i := range r.NumRowGroups() {
 		rows, err := r.readAll(i)
 		if err != nil {
-			return Footer{}, lake.Classify("read "+e.Key, err)
+			return Footer{}, filesink.Classify("read "+e.Key, err)
 		}
 		if err := rows.each(f); err != nil {
 			return Footer{}, err

@@ -19,7 +19,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/lake"
+	"github.com/stream-arrow/twgd/sinks/internal/filesink"
 	"github.com/stream-arrow/twgd/sinks/internal/metacol"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 )
@@ -68,10 +68,10 @@ type Options struct {
 // succeed before Begin is called.
 type Sink struct {
 	store
-	lake *lake.Sink // the same as store
+	lake *filesink.Sink // the same as store
 
 	options  Options
-	by       lake.Partitioning
+	by       filesink.Partitioning
 	catalog  *catalog          // nil without one
 	pageSize int               // 0 except in tests
 	ratio    parquetfile.Ratio // compressed to raw bytes, from the last row group of any load
@@ -79,7 +79,7 @@ type Sink struct {
 	logged   map[parquetfile.Collision]bool
 }
 
-type store = lake.Store
+type store = filesink.Store
 
 // Entry is one file of a partition, as listed.
 type Entry struct {
@@ -99,8 +99,8 @@ type Footer struct {
 
 func (f Footer) String() string { return f.withMask(0).String() }
 
-func (f Footer) withMask(id int64) lake.Footer {
-	return lake.Footer{Stream: f.Stream, Partition: f.Partition, Span: f.Span, Rows: f.Rows, Erased: f.Erased, Mask: id}
+func (f Footer) withMask(id int64) filesink.Footer {
+	return filesink.Footer{Stream: f.Stream, Partition: f.Partition, Span: f.Span, Rows: f.Rows, Erased: f.Erased, Mask: id}
 }
 
 const suffix = ".parquet"
@@ -121,7 +121,7 @@ func New(o Options) (*Sink, error) {
 		return nil, fmt.Errorf("unknown types %q: use auto, portable or native", o.Types)
 	}
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
-	by, ok := lake.Partitionings[o.PartitionBy]
+	by, ok := filesink.Partitionings[o.PartitionBy]
 	if !ok {
 		return nil, fmt.Errorf("unknown partitioning %q: use none, day or hour", o.PartitionBy)
 	}
@@ -130,7 +130,7 @@ func New(o Options) (*Sink, error) {
 		return nil, errors.New("partition_by and glue need portable types")
 	}
 	s.selected.Store(int32(cmp.Or(types, portable)))
-	s.lake = lake.New(lake.Options{Kind: "parquet", Target: o.Target, Bucket: o.Bucket, Stream: o.Stream, Suffix: suffix, Typed: o.Typed, Indexed: o.Indexed,
+	s.lake = filesink.New(filesink.Options{Kind: "parquet", Target: o.Target, Bucket: o.Bucket, Stream: o.Stream, Suffix: suffix, Typed: o.Typed, Indexed: o.Indexed,
 		Volatile: o.Volatile, Retain: o.Retain, ReadOnly: o.ReadOnly, Log: o.Log, By: by, SpoolDir: o.SpoolDir, SpillMemory: o.RowGroup / 2}, format{s})
 	s.store = s.lake
 	if o.KeyOnly {
@@ -146,23 +146,23 @@ func (s *Sink) Files(ctx context.Context, p record.Partition) (files, others []E
 	return entries(own), entries(foreign), err
 }
 
-func entries(listed []lake.Entry) (out []Entry) {
+func entries(listed []filesink.Entry) (out []Entry) {
 	for _, e := range listed {
 		out = append(out, Entry(e))
 	}
 	return out
 }
 
-// format implements lake.Format.
+// format implements filesink.Format.
 type format struct{ sink *Sink }
 
 func (f format) Prepare(ctx context.Context) error { return f.sink.selectTypes(ctx) }
 
-func (f format) NewLayout(shape *column.Shape, metadata metacol.Layout) (lake.Layout, error) {
+func (f format) NewLayout(shape *column.Shape, metadata metacol.Layout) (filesink.Layout, error) {
 	return f.sink.newLayout(shape, metadata)
 }
 
-func (f format) Open(ctx context.Context, e lake.Entry) (lake.File, error) {
+func (f format) Open(ctx context.Context, e filesink.Entry) (filesink.File, error) {
 	return f.sink.openAny(ctx, Entry(e))
 }
 
@@ -172,7 +172,7 @@ func (format) MayHave(name string) bool {
 	return ext == suffix || ext == ".parq" || ext == "" && !strings.HasPrefix(name, "_")
 }
 
-func (f format) MergeRows(ctx context.Context, own, others []lake.Entry, only *record.Partition, wanted record.SpanSet, yield func(sinks.StoredRow) bool) error {
+func (f format) MergeRows(ctx context.Context, own, others []filesink.Entry, only *record.Partition, wanted record.SpanSet, yield func(sinks.StoredRow) bool) error {
 	var from []parquetfile.Source
 	for _, e := range own {
 		from = append(from, parquetfile.Source{Key: e.Key, Size: e.Size, First: e.Span.From})

@@ -13,7 +13,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore/preflight"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
-	"github.com/stream-arrow/twgd/sinks/internal/lake"
+	"github.com/stream-arrow/twgd/sinks/internal/filesink"
 )
 
 // Preflight implements ability.Preflighter.
@@ -44,7 +44,7 @@ func (s *Sink) InspectCatalog(ctx context.Context, topic record.Partition, shape
 
 // Scratch implements ability.Rehearsable.
 func (c *Config) Scratch(name string) ability.Scratch {
-	scratch := lake.Scratch(c.To, name, "types")
+	scratch := filesink.Scratch(c.To, name, "types")
 	if c.Glue.Database == "" {
 		return scratch
 	}

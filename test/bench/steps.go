@@ -35,9 +35,9 @@ var steps = []step{
 	{"id", []string{"internal/record.(*Hasher)."}},
 	{"decode values", []string{"pipeline/codec/avro.", "pipeline/codec/json.", "pipeline/schema."}}, // columns are used by sinks as well
 	{"derive tables", []string{"pipeline/tables.", "pipeline/tables/internal/sql."}},
-	{"gather and encode Parquet", []string{"sinks/parquet.", "sinks/internal/lake.", "sinks/internal/parquetfile."}},
+	{"gather and encode Parquet", []string{"sinks/parquet.", "sinks/internal/filesink.", "sinks/internal/parquetfile."}},
 	{"Parquet's compression", []string{"sinks/internal/parquetfile.(*Layout).compress", "sinks/internal/parquetfile.(*zstdEncoder).", "sinks/internal/zstdcell.", "github.com/apache/arrow-go/v18/parquet/compress."}},
-	{"write and sync Parquet", []string{"sinks/internal/parquetfile.(*Spool).", "sinks/internal/lake.(*load).publish", "sinks/fileranges."}},
+	{"write and sync Parquet", []string{"sinks/internal/parquetfile.(*Spool).", "sinks/internal/filesink.(*load).publish", "sinks/fileranges."}},
 	{"encode rows and COPY", []string{"sinks/postgres.", "github.com/jackc/pgx/v5/pgconn."}},
 	{"duplicates: compare contents", []string{"pipeline/dedup."}},
 	{"duplicates: claims and their table", []string{"dedupset."}},

@@ -31,7 +31,7 @@ var enumerated = map[string]string{
 var recordedAs = map[string]string{"internal/client/pulsarconn.Entry": "sources/pulsar/internal/control.Entry", "pipeline/internal/pause.marker": "pipeline.pauseMarker",
 	"internal/change/permit.storedLease": "pipeline/internal/rebuild.storedLease",
 	"internal/client/glue.request":       "sinks/internal/glue.request",
-	"sinks/internal/lake.manifest":       "sinks/parquet.manifest", "sinks/internal/datafile.Run": "sinks/iceberg/internal/datafile.Run"}
+	"sinks/internal/filesink.manifest":   "sinks/parquet.manifest", "sinks/internal/datafile.Run": "sinks/iceberg/internal/datafile.Run"}
 
 var metricRow = regexp.MustCompile("(?m)^\\| `(twg_\\w+)` \\| (\\w+) \\| ([^|]*)\\|")
 

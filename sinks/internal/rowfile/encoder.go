@@ -5,7 +5,7 @@ import (
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/lake"
+	"github.com/stream-arrow/twgd/sinks/internal/filesink"
 )
 
 // chunkBytes is the memory at which collected rows are written: as an Arrow batch, an Avro block, or a run of lines.
@@ -35,10 +35,10 @@ func (c *chunk) size() (used, held int64) {
 	return used, held
 }
 
-// encoder implements lake.Encoder.
+// encoder implements filesink.Encoder.
 type encoder struct {
 	layout   *layout
-	out      *lake.Spool
+	out      *filesink.Spool
 	chunk    chunk
 	writer   chunkWriter // nil before the first chunk, and after Finish
 	rows     int64
@@ -46,7 +46,7 @@ type encoder struct {
 	fault    error
 }
 
-func (l *layout) NewEncoder(out *lake.Spool) lake.Encoder {
+func (l *layout) NewEncoder(out *filesink.Spool) filesink.Encoder {
 	return &encoder{layout: l, out: out, chunk: l.newChunk()}
 }
 
@@ -121,7 +121,7 @@ func (e *encoder) Size() sinks.Size {
 	return sinks.Size{Rows: e.rows, Held: held, Out: e.out.Tell() + (used*e.layout.format.ratio.Load()+ratioUnit-1)/ratioUnit}
 }
 
-func (e *encoder) Finish(lake.Footer) error {
+func (e *encoder) Finish(filesink.Footer) error {
 	if !e.finished {
 		if e.flush(); e.fault == nil {
 			e.fault = e.writer.close()

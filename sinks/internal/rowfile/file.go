@@ -16,27 +16,27 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/lake"
+	"github.com/stream-arrow/twgd/sinks/internal/filesink"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 )
 
 // maxUnit bounds what is read at once: an Arrow batch, an Avro block or a line. In JSON, a row can be six times maxRow.
 const maxUnit = 1 << 30
 
-// file implements lake.File.
+// file implements filesink.File.
 type file struct {
 	format *Format
 	ctx    context.Context
-	entry  lake.Entry
+	entry  filesink.Entry
 	err    error // of the store
 }
 
-// Open implements lake.Format. It does no I/O.
-func (f *Format) Open(ctx context.Context, e lake.Entry) (lake.File, error) {
+// Open implements filesink.Format. It does no I/O.
+func (f *Format) Open(ctx context.Context, e filesink.Entry) (filesink.File, error) {
 	return f.open(ctx, e), nil
 }
 
-func (f *Format) open(ctx context.Context, e lake.Entry) *file {
+func (f *Format) open(ctx context.Context, e filesink.Entry) *file {
 	return &file{format: f, ctx: ctx, entry: e}
 }
 
@@ -73,26 +73,26 @@ func (f *file) damaged(err *error) {
 	}
 }
 
-func (*file) Footer() (*lake.Footer, error) { return nil, nil }
+func (*file) Footer() (*filesink.Footer, error) { return nil, nil }
 
-func (f *file) Form() (_ lake.Form, err error) {
+func (f *file) Form() (_ filesink.Form, err error) {
 	defer f.damaged(&err)
 	r, err := f.format.codec.newReader(f.content(), func(string) bool { return false })
 	if err != nil {
-		return lake.Form{}, err
+		return filesink.Form{}, err
 	}
 	if _, err = r.next(); err != nil && err != io.EOF {
-		return lake.Form{}, err
+		return filesink.Form{}, err
 	}
 	names := r.columns()
-	return lake.Form{Typed: isTyped(names), Indexed: slices.Contains(names, column.RowIndex), Empty: err == io.EOF, Unknown: names == nil}, nil
+	return filesink.Form{Typed: isTyped(names), Indexed: slices.Contains(names, column.RowIndex), Empty: err == io.EOF, Unknown: names == nil}, nil
 }
 
 func isTyped(columns []string) bool {
 	return slices.Contains(columns, parquetfile.Tombstone) || !slices.Contains(columns, valueColumn) && !slices.Contains(columns, producerColumn)
 }
 
-func (f *file) Copy(out *lake.Spool, drop []bool, _ lake.Footer) (err error) {
+func (f *file) Copy(out *filesink.Spool, drop []bool, _ filesink.Footer) (err error) {
 	defer f.damaged(&err)
 	row := 0
 	err = f.format.codec.copy(spoolWriter{out, f}, f.content(), func() bool {
@@ -107,7 +107,7 @@ func (f *file) Copy(out *lake.Spool, drop []bool, _ lake.Footer) (err error) {
 
 // spoolWriter fails once the disk does, since the rest of the file would otherwise gather in memory.
 type spoolWriter struct {
-	spool *lake.Spool
+	spool *filesink.Spool
 	from  *file
 }
 
@@ -123,7 +123,7 @@ func (w spoolWriter) Write(p []byte) (int, error) {
 // groupRows is the most rows of a group.
 const groupRows = 4096
 
-func (f *file) Groups(visit func(lake.Group) error) (err error) {
+func (f *file) Groups(visit func(filesink.Group) error) (err error) {
 	defer f.damaged(&err)
 	r, err := f.format.codec.newReader(f.content(), func(name string) bool { return slices.Contains(identityColumns[:], name) })
 	var g group
@@ -210,7 +210,7 @@ func integer(v datum.Value) (int64, bool) {
 	return n, err == nil && v.Kind == datum.Number
 }
 
-// group implements lake.Group.
+// group implements filesink.Group.
 type group []identity
 
 var errNoOffset = errors.New("a row has no " + offsetColumn)
@@ -252,7 +252,7 @@ func (g group) Places() (topics [][]byte, numbers []int32) {
 
 func (g group) Match(f sinks.Filter, matched func(row int, key []byte)) ([]bool, error) {
 	if slices.ContainsFunc(g, func(id identity) bool { return len(f.Keys) > 0 && !id.hasKey || f.Timed() && !id.hasTimestamp }) {
-		return nil, lake.ErrNoColumn
+		return nil, filesink.ErrNoColumn
 	}
 	matches := make([]bool, len(g))
 	for i := range g {

@@ -9,7 +9,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/lake"
+	"github.com/stream-arrow/twgd/sinks/internal/filesink"
 	"github.com/stream-arrow/twgd/sinks/internal/metacol"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 )
@@ -31,7 +31,7 @@ const (
 // source reads.
 const maxRow = 128 << 20
 
-// layout implements lake.Layout.
+// layout implements filesink.Layout.
 type layout struct {
 	format   *Format
 	own      metacol.Layout
@@ -53,8 +53,8 @@ func (c *fileColumn) required() bool { return c.metadata && parquetfile.Required
 // millis reports whether the column is an Int64 that holds a time in milliseconds.
 func (c *fileColumn) millis() bool { return c.metadata && c.Name == timestampColumn }
 
-// NewLayout implements lake.Format. The metadata columns are those of a Parquet file.
-func (f *Format) NewLayout(shape *column.Shape, own metacol.Layout) (lake.Layout, error) {
+// NewLayout implements filesink.Format. The metadata columns are those of a Parquet file.
+func (f *Format) NewLayout(shape *column.Shape, own metacol.Layout) (filesink.Layout, error) {
 	l := &layout{format: f, own: own, metadata: &column.Shape{}, shape: shape, maxRow: maxRow}
 	var metadata, fields []fileColumn
 	for _, field := range parquetfile.Columns(shape != nil) {
@@ -84,9 +84,9 @@ func (f *Format) NewLayout(shape *column.Shape, own metacol.Layout) (lake.Layout
 func (l *layout) Shape() *column.Shape { return l.shape }
 
 // Announce does nothing, since no catalog lists the files.
-func (*layout) Announce(context.Context, record.Partition, []lake.Period) error { return nil }
+func (*layout) Announce(context.Context, record.Partition, []filesink.Period) error { return nil }
 
-func (l *layout) Refusals(b *sinks.Batch) (out []lake.Refusal) {
+func (l *layout) Refusals(b *sinks.Batch) (out []filesink.Refusal) {
 	values := l.valueBytes(b)
 	for i := range b.Records {
 		r := &b.Records[i]
@@ -95,9 +95,9 @@ func (l *layout) Refusals(b *sinks.Batch) (out []lake.Refusal) {
 			size = max(size, size-int64(len(r.Value))+rowBytes(b.Values, i))
 		}
 		if size > l.maxRow {
-			out = append(out, lake.Refusal{Row: i, Reason: sinks.ReasonOversize, Detail: fmt.Sprintf("the row has %d bytes, and the limit in a file is %d", size, l.maxRow)})
+			out = append(out, filesink.Refusal{Row: i, Reason: sinks.ReasonOversize, Detail: fmt.Sprintf("the row has %d bytes, and the limit in a file is %d", size, l.maxRow)})
 		} else if bad := slices.IndexFunc(r.Headers, func(h record.Header) bool { return !utf8.ValidString(h.Key) }); bad >= 0 && l.own.Has(record.PartHeaders) {
-			out = append(out, lake.Refusal{Row: i, Reason: sinks.ReasonSink, Detail: fmt.Sprintf("the name of header %d is not UTF-8", bad)})
+			out = append(out, filesink.Refusal{Row: i, Reason: sinks.ReasonSink, Detail: fmt.Sprintf("the name of header %d is not UTF-8", bad)})
 		}
 	}
 	return out

@@ -11,7 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/datum"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/lake"
+	"github.com/stream-arrow/twgd/sinks/internal/filesink"
 )
 
 // maxSorted bounds the memory of the wanted rows in other programs' files, which must be sorted.
@@ -29,8 +29,8 @@ type cursor struct {
 	next func() (sinks.StoredRow, error) // io.EOF at the end
 }
 
-// MergeRows implements lake.Format. It opens one of the sink's own files when its first offset is due.
-func (f *Format) MergeRows(ctx context.Context, own, others []lake.Entry, only *record.Partition, wanted record.SpanSet, yield func(sinks.StoredRow) bool) error {
+// MergeRows implements filesink.Format. It opens one of the sink's own files when its first offset is due.
+func (f *Format) MergeRows(ctx context.Context, own, others []filesink.Entry, only *record.Partition, wanted record.SpanSet, yield func(sinks.StoredRow) bool) error {
 	want := selection{only, wanted.Overlaps}
 	sorted, err := f.sortedRows(ctx, others, want)
 	if err != nil {
@@ -60,7 +60,7 @@ func (f *Format) MergeRows(ctx context.Context, own, others []lake.Entry, only *
 	return err
 }
 
-// Rows implements lake.File.
+// Rows implements filesink.File.
 func (f *file) Rows(_ context.Context, yield func(sinks.StoredRow) bool) error {
 	next := f.rows(selection{offsets: func(record.Span) bool { return true }}, false)
 	for {
@@ -130,7 +130,7 @@ func (f *file) layoutOf(columns []string) *sinks.RowLayout {
 }
 
 // sortedRows reads the wanted rows of files into memory. A file that is unreadable has none.
-func (f *Format) sortedRows(ctx context.Context, files []lake.Entry, want selection) (func() (sinks.StoredRow, error), error) {
+func (f *Format) sortedRows(ctx context.Context, files []filesink.Entry, want selection) (func() (sinks.StoredRow, error), error) {
 	var all []sinks.StoredRow
 	var memory int64
 	for _, e := range files {
@@ -142,7 +142,7 @@ func (f *Format) sortedRows(ctx context.Context, files []lake.Entry, want select
 				return nil, fmt.Errorf("the rows of %s and other merged files need more than %d MiB of memory; audit a sample of them", e.Key, maxSorted>>20)
 			}
 		}
-		if lake.Unreadable(err) {
+		if filesink.Unreadable(err) {
 			all = all[:before]
 		} else if err != io.EOF {
 			return nil, err

@@ -1,4 +1,4 @@
-// Package rowfile encodes and reads Arrow IPC, Avro and NDJSON files for package lake. Unlike Parquet files they
+// Package rowfile encodes and reads Arrow IPC, Avro and NDJSON files for package filesink. Unlike Parquet files they
 // have no footer of twgd's and are always read from the start. docs/internals/formats/files-sink.md describes them.
 package rowfile
 
@@ -58,7 +58,7 @@ type Options struct {
 	FolderKeys  []string // the names of the columns that readers take from folder names
 }
 
-// Format implements lake.Format, except for Prepare.
+// Format implements filesink.Format, except for Prepare.
 type Format struct {
 	options Options
 	codec   codec
@@ -94,7 +94,7 @@ func New(o Options) (*Format, error) {
 // Suffix returns the end of the files' names, such as .ndjson.gz.
 func (f *Format) Suffix() string { return f.suffix }
 
-// MayHave implements lake.Format. Names without an extension are included, because Hive and Trino write them.
+// MayHave implements filesink.Format. Names without an extension are included, because Hive and Trino write them.
 func (f *Format) MayHave(name string) bool {
 	ext := path.Ext(strings.TrimSuffix(strings.TrimSuffix(strings.ToLower(name), ".gz"), ".zst"))
 	return slices.Contains(formats[f.options.Format].extensions, ext) || ext == "" && !strings.HasPrefix(name, "_")

@@ -13,7 +13,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/lake"
+	"github.com/stream-arrow/twgd/sinks/internal/filesink"
 	"github.com/stream-arrow/twgd/sinks/internal/metacol"
 	"github.com/stream-arrow/twgd/sinks/internal/parquetfile"
 )
@@ -74,7 +74,7 @@ func encode(t testing.TB, format string, b *sinks.Batch) (f *Format, o *object, 
 	e := l.NewEncoder(spool)
 	e.Add(b, 0, len(b.Records))
 	held = e.Size().Held
-	must(t, e.Finish(lake.Footer{}))
+	must(t, e.Finish(filesink.Footer{}))
 	_, err = spool.Staged(t.Context())
 	must(t, err)
 	return f, o, held
@@ -83,7 +83,7 @@ func encode(t testing.TB, format string, b *sinks.Batch) (f *Format, o *object, 
 // read returns the size of each row's note.
 func read(t testing.TB, f *Format, size int) (sizes []int, err error) {
 	all := record.Span{To: math.MaxInt64}
-	err = f.MergeRows(t.Context(), []lake.Entry{{Key: "file", Span: all, Size: int64(size)}}, nil, nil, record.NewSpanSet(all), func(r sinks.StoredRow) bool {
+	err = f.MergeRows(t.Context(), []filesink.Entry{{Key: "file", Span: all, Size: int64(size)}}, nil, nil, record.NewSpanSet(all), func(r sinks.StoredRow) bool {
 		for _, note := range r.Values[len(r.Values)-1].Items {
 			sizes = append(sizes, len(note.Text))
 		}
@@ -107,7 +107,7 @@ func TestFileOfSeveralChunks(t *testing.T) {
 			drop[i] = true
 		}
 		spool := parquetfile.NewSpool(copied)
-		must(t, f.open(t.Context(), lake.Entry{Size: int64(len(o.body))}).Copy(spool, drop, lake.Footer{}))
+		must(t, f.open(t.Context(), filesink.Entry{Size: int64(len(o.body))}).Copy(spool, drop, filesink.Footer{}))
 		_, err := spool.Staged(t.Context())
 		must(t, err)
 		o.body = copied.body
@@ -132,11 +132,11 @@ func TestOversizedRowIsRefused(t *testing.T) {
 func TestStoreFaultIsNotCorruption(t *testing.T) {
 	for _, format := range formatNames {
 		f, o, _ := encode(t, format, notes(1, 2))
-		if _, err := read(t, f, len(o.body)+1); err == nil || lake.Unreadable(err) {
+		if _, err := read(t, f, len(o.body)+1); err == nil || filesink.Unreadable(err) {
 			t.Errorf("%s: a file that has shrunk gives %v", format, err)
 		}
 		o.fault = errors.New("the network is unreachable")
-		if _, err := read(t, f, len(o.body)); !errors.Is(err, o.fault) || lake.Unreadable(err) {
+		if _, err := read(t, f, len(o.body)); !errors.Is(err, o.fault) || filesink.Unreadable(err) {
 			t.Errorf("%s: got %v", format, err)
 		}
 	}
@@ -150,7 +150,7 @@ func FuzzRead(f *testing.F) {
 	f.Fuzz(func(t *testing.T, format uint8, body []byte) {
 		files, err := New(Options{Bucket: &object{body: body}, Format: formatNames[int(format)%len(formatNames)]})
 		must(t, err)
-		if _, err := read(t, files, len(body)); err != nil && (!lake.Unreadable(err) || sinks.KindOf(err) != sinks.Blocked) {
+		if _, err := read(t, files, len(body)); err != nil && (!filesink.Unreadable(err) || sinks.KindOf(err) != sinks.Blocked) {
 			t.Errorf("the error does not concern the file: %v", err)
 		}
 	})

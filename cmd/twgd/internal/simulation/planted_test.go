@@ -70,8 +70,8 @@ var plantedBugs = []struct {
 	{
 		name: "the rows of a backfill stand for records",
 		edits: planted.Edits{
-			"sinks/internal/lake/merged.go":   {{"if err != nil || s.by != 0 || isOwn {", "if true || isOwn {"}},
-			"sinks/internal/lake/readrows.go": {{"if r.Layout.Foreign && placeOf(r).excludes(p) {", "if false {"}},
+			"sinks/internal/filesink/merged.go":   {{"if err != nil || s.by != 0 || isOwn {", "if true || isOwn {"}},
+			"sinks/internal/filesink/readrows.go": {{"if r.Layout.Foreign && placeOf(r).excludes(p) {", "if false {"}},
 		},
 		kinds: []kind{falseSuccess, falseAlarm, resurrected},
 	},

@@ -1,8 +1,8 @@
-// Package lake is the common part of the sinks that write files. One commit stores one contiguous span of
+// Package filesink is the common part of the sinks that write files. One commit stores one contiguous span of
 // one partition: as one file, or with partition_by as one file per day or hour. A file changes only if
 // records are erased or the sink is rebuilt. A Format encodes and reads the files.
 // docs/internals/formats/parquet.md describes their names.
-package lake
+package filesink
 
 import (
 	"cmp"
