@@ -83,7 +83,7 @@ func (s span) markerName() string { return fmt.Sprintf("%020d-%020d", s.From, s.
 func (m *markers) checkGaps() []expectation {
 	m.load(releasedTo, continueTo)
 	m.expectIncomplete("lossy/db")
-	m.expectGaps(m.audit(3, "")[0], acceptedGap, openGap) // the audit marks each gap that it takes for a new one
+	m.expectGaps(m.audit(3, "")[0], acceptedGap, openGap)
 	m.expectToAccept(lostRecords{Span: openGap})
 	m.expectComplete("lossy/db")
 	m.audit(0, "--accept-gaps")
