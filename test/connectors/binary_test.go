@@ -18,7 +18,7 @@ import (
 
 const program = "./mytwgd"
 
-func TestBinaryFromTheGuide(t *testing.T) {
+func TestBinaryFromTheGuide_Long(t *testing.T) {
 	m := newModule(t)
 	m.run(t, 0, "go", "build", "-ldflags=-s -w")
 

@@ -31,9 +31,9 @@ func TestAlertRules(t *testing.T) {
 	}
 }
 
-// TestAlertsWhileAllIsAway: Prometheus has the alerts for a source and a sink that were down from the
+// TestAlertsWhileAllIsAway_Long: Prometheus has the alerts for a source and a sink that were down from the
 // start, and every expression of the dashboard is valid.
-func TestAlertsWhileAllIsAway(t *testing.T) {
+func TestAlertsWhileAllIsAway_Long(t *testing.T) {
 	t.Parallel()
 	faults, err := servers.NewTCPFaults(suite.Postgres.Addr())
 	harness.Must(t, err)

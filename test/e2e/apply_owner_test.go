@@ -26,7 +26,7 @@ func newOwnedTable(t *testing.T, key int) *ownedWalk {
 	return w
 }
 
-func TestPlanNamesWhatPreventsANewType(t *testing.T) {
+func TestPlanNamesWhatPreventsANewType_Long(t *testing.T) {
 	t.Parallel()
 	w := newOwnedTable(t, 0)
 	w.exec("CREATE SCHEMA reports; CREATE VIEW reports.plain AS SELECT qty FROM applied_t; CREATE INDEX ON applied_t (qty)")
@@ -46,7 +46,7 @@ func TestPlanNamesWhatPreventsANewType(t *testing.T) {
 	w.selects("SELECT string_agg(DISTINCT qty, '') FROM reports.plain", "1234")
 }
 
-func TestPlanTriesAMaskUnderAUniqueIndex(t *testing.T) {
+func TestPlanTriesAMaskUnderAUniqueIndex_Long(t *testing.T) {
 	t.Parallel()
 	for key, rows := range []string{"20 rows -> 1", "20 rows -> 2"} {
 		w := newOwnedTable(t, key)
@@ -60,7 +60,7 @@ func TestPlanTriesAMaskUnderAUniqueIndex(t *testing.T) {
 	}
 }
 
-func TestAFilterDoesNotDeleteTheOwnersValues(t *testing.T) {
+func TestAFilterDoesNotDeleteTheOwnersValues_Long(t *testing.T) {
 	t.Parallel()
 	w := newOwnedTable(t, 0)
 	w.exec(`ALTER TABLE applied_t ADD note text, ADD UNIQUE (id); UPDATE applied_t SET note = 'called' WHERE id = 15;
@@ -78,7 +78,7 @@ func TestAFilterDoesNotDeleteTheOwnersValues(t *testing.T) {
 	w.selects("SELECT count(*) FROM applied_t", "10")
 }
 
-func TestFewerUnnestedRowsDoNotDeleteTheOwnersValues(t *testing.T) {
+func TestFewerUnnestedRowsDoNotDeleteTheOwnersValues_Long(t *testing.T) {
 	t.Parallel()
 	w := newOwnedTable(t, 0)
 	w.sql = "select id, part from s, unnest(string_to_array(email, '@')) as part"
@@ -132,7 +132,7 @@ func TestApplyWaitsForAReaderAndDropsAnAbandonedStage_Long(t *testing.T) {
 	w.selects("SELECT count(note) FROM applied_t", "40")
 }
 
-func TestAQueryWithAnotherTypeCommitsNoNull(t *testing.T) {
+func TestAQueryWithAnotherTypeCommitsNoNull_Long(t *testing.T) {
 	t.Parallel()
 	w := newOwnedTable(t, 0)
 	w.add(2000)
@@ -143,7 +143,7 @@ func TestAQueryWithAnotherTypeCommitsNoNull(t *testing.T) {
 	w.selects("SELECT count(DISTINCT xmin::text) || ' ' || min(email) + 1 FROM applied_t", "1 15")
 }
 
-func TestARenamedColumnIsReported(t *testing.T) {
+func TestARenamedColumnIsReported_Long(t *testing.T) {
 	t.Parallel()
 	w := newOwnedTable(t, 0)
 	w.exec("ALTER TABLE applied_t RENAME qty TO quantity")
@@ -152,7 +152,7 @@ func TestARenamedColumnIsReported(t *testing.T) {
 	w.says(0, "run --once", "if column qty was renamed to quantity")
 }
 
-func TestPlanListsAnExcludedColumnOfTheSource(t *testing.T) {
+func TestPlanListsAnExcludedColumnOfTheSource_Long(t *testing.T) {
 	t.Parallel()
 	b := layPostgres(t, logicalServer(t, false, nil), partitionedItems, "public.items")
 	b.twgd(0, "run --once")

@@ -87,7 +87,7 @@ func TestEndToEndAuditComparesKafkaWithRaw(t *testing.T) {
 		fmt.Sprintf("source_changed: offset 42 of %s/0 differs between the source and raw: value", b.topic.Name))
 }
 
-func TestLoadFailsAfterItsTableWasTruncated(t *testing.T) {
+func TestLoadFailsAfterItsTableWasTruncated_Long(t *testing.T) {
 	t.Parallel()
 	in, dsn := harness.Dir(t), suite.Database(t)
 	harness.Must(t, os.WriteFile(filepath.Join(in, "a.csv"), []byte("id\n1\n2\n"), 0o600))

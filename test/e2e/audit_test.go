@@ -9,8 +9,8 @@ import (
 	"github.com/stream-arrow/twgd/test/harness"
 )
 
-// TestAudit: an audit finds everything that is missing, and accounts for rejected records.
-func TestAudit(t *testing.T) {
+// TestAudit_Long: an audit finds everything that is missing, and accounts for rejected records.
+func TestAudit_Long(t *testing.T) {
 	t.Parallel()
 	lake, dsn := "file://"+harness.Dir(t), suite.Database(t)
 	b := lay(t, 3, func(s *harness.Stream) {

@@ -59,7 +59,7 @@ func TestPlainAuditFindsEmptiedTablesAndMissingFiles(t *testing.T) {
 	}
 }
 
-func TestForeignRowsAndIgnoredFilesFailAStrictAudit(t *testing.T) {
+func TestForeignRowsAndIgnoredFilesFailAStrictAudit_Long(t *testing.T) {
 	l := newRepairLoad(t)
 	l.table("", "")
 	l.lakeSink("lake", "parquet", "partition_by: hour")

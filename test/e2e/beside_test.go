@@ -95,7 +95,7 @@ func equal(t *testing.T, row map[string]any, want map[string]any) {
 	}
 }
 
-func TestTrailIsReadByOthers(t *testing.T) {
+func TestTrailIsReadByOthers_Long(t *testing.T) {
 	t.Parallel()
 	b, dir := openDir(t)
 	w := rejects.NewWriter(rejects.Options{Bucket: b, Stream: "s", Node: "n", Instance: "i"})
@@ -117,7 +117,7 @@ func TestTrailIsReadByOthers(t *testing.T) {
 	equal(t, f.Rows[1], map[string]any{"to": float64(1 << 40), "sink": "", "detail": nil, "record_id": nil})
 }
 
-func TestQuarantineIsReadByOthers(t *testing.T) {
+func TestQuarantineIsReadByOthers_Long(t *testing.T) {
 	t.Parallel()
 	b, dir := openDir(t)
 	q := quarantine.New(quarantine.Options{Bucket: b, Stream: "s", Node: "n-1~i", Budget: 8 << 20})
@@ -163,7 +163,7 @@ db = duckdb.connect()
 db.load_extension("avro")
 print(json.dumps([str(row) for row in db.execute(sys.argv[1]).fetchall()]))`
 
-func TestTheDuplicateLogIsReadByOthers(t *testing.T) {
+func TestTheDuplicateLogIsReadByOthers_Long(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/internals/formats/duplicates.md")
 	harness.Must(t, err)

@@ -60,7 +60,7 @@ func TestReplicaOfPostgresIsCompleteOnlyWithAllEarlierCommits_Long(t *testing.T)
 	b.twgd(3, "wait s/db --timeout 0s --topic public.orders "+through, "lacks")
 }
 
-func TestStoredTimeDoesNotCountForAnAddedTopicOrADamagedTable(t *testing.T) {
+func TestStoredTimeDoesNotCountForAnAddedTopicOrADamagedTable_Long(t *testing.T) {
 	t.Parallel()
 	dsn := suite.Database(t)
 	b := lay(t, 1, func(s *harness.Stream) {

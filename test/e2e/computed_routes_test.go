@@ -76,7 +76,7 @@ assert chosen == [True] * len(out), chosen
 print(json.dumps(out))
 `
 
-func TestKafkaSinkComputesKeysAndTopics(t *testing.T) {
+func TestKafkaSinkComputesKeysAndTopics_Long(t *testing.T) {
 	t.Parallel()
 	brokers, source, probe := suite.Kafka.Brokers(), suite.Topic(t, 3, nil), suite.Topic(t, 3, nil)
 	stream, prefix := suite.Stream(source, "file://"+harness.Dir(t)), source.Name+"."

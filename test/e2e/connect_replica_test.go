@@ -19,7 +19,7 @@ import (
 
 // Confluent's sink without quotes has written the topic PREFIX.Sales.Orders to sales.orders. It leaves the field ssn out,
 // and its transform drops truncate events.
-func TestConvertedReplicaContinuesTheConnectorsTable(t *testing.T) {
+func TestConvertedReplicaContinuesTheConnectorsTable_Long(t *testing.T) {
 	t.Parallel()
 	dsn, dir, prefix := suite.Database(t), harness.Dir(t), fmt.Sprint("srv", time.Now().UnixNano())
 	conn := harness.Connect(t, dsn)
@@ -85,7 +85,7 @@ transforms.unwrap.delete.tombstone.handling.mode=rewrite-with-tombstone
 }
 
 // The table's owner has chosen other types than the connector would, and the source adds a column with a default.
-func TestApplyKeepsTheTypesAndDefaultsOfAConnectorsTable(t *testing.T) {
+func TestApplyKeepsTheTypesAndDefaultsOfAConnectorsTable_Long(t *testing.T) {
 	t.Parallel()
 	dsn := suite.Database(t)
 	harness.Exec(t, dsn, `CREATE TABLE orders (id integer PRIMARY KEY, at timestamp, price double precision);

@@ -147,7 +147,7 @@ func TestDebeziumTypesFillATableWithTheSourcesDefinition_Long(t *testing.T) {
 	})
 }
 
-func TestReplicaOfAMongoDBCollection(t *testing.T) {
+func TestReplicaOfAMongoDBCollection_Long(t *testing.T) {
 	t.Parallel()
 	r := layReplica(t, debeziumDecoding, "", harness.Postgres{})
 	const text = `{"type":"string","optional":true,"name":"io.debezium.data.Json","field":`

@@ -4,7 +4,7 @@ package e2e
 
 import "testing"
 
-func TestEditedDeclarationWaitsForTheRetype(t *testing.T) {
+func TestEditedDeclarationWaitsForTheRetype_Long(t *testing.T) {
 	t.Parallel()
 	l := newFileLoad(t, 2)
 	l.toParquet("lake", "")

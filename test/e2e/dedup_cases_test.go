@@ -92,9 +92,9 @@ func TestDedupFields(t *testing.T) {
 	w.audited("--rows")
 }
 
-// TestDedupTombstonesAreNeverDropped: records without a value, or with an empty one, are all alike,
+// TestDedupTombstonesAreNeverDropped_Long: records without a value, or with an empty one, are all alike,
 // and each of them counts.
-func TestDedupTombstonesAreNeverDropped(t *testing.T) {
+func TestDedupTombstonesAreNeverDropped_Long(t *testing.T) {
 	t.Parallel()
 	w := layTwinned(t, 2, dropping, nil)
 	w.begin()
@@ -189,9 +189,9 @@ func (b *bed) ends() map[int32]int64 {
 	return out
 }
 
-// TestDedupTwinOfARejectedRecord: if a sink rejects the original, its duplicate is missing there.
+// TestDedupTwinOfARejectedRecord_Long: if a sink rejects the original, its duplicate is missing there.
 // The audit reports that, and when the table accepts the value, recovery writes the duplicate.
-func TestDedupTwinOfARejectedRecord(t *testing.T) {
+func TestDedupTwinOfARejectedRecord_Long(t *testing.T) {
 	t.Parallel()
 	never := false
 	w := layTwinned(t, 2, dropping, func(s *harness.Stream) {
@@ -227,10 +227,10 @@ func TestDedupTwinOfARejectedRecord(t *testing.T) {
 	w.stop()
 }
 
-// TestDedupTheUnfitStandForNobody: a file sink rejects records that are too large with their
+// TestDedupTheUnfitStandForNobody_Long: a file sink rejects records that are too large with their
 // headers, or have a header name that is not UTF-8, and nothing is added to a written file. So such
 // records make no claims, and the next one with the same content is in every sink.
-func TestDedupTheUnfitStandForNobody(t *testing.T) {
+func TestDedupTheUnfitStandForNobody_Long(t *testing.T) {
 	t.Parallel()
 	w := layTwinned(t, 2, dropping, func(s *harness.Stream) {
 		s.Sinks[0].MaxRecord, s.Sinks[1].MaxRecord = "1MiB", "64KiB"
@@ -256,10 +256,10 @@ func TestDedupTheUnfitStandForNobody(t *testing.T) {
 	w.audited("--rows")
 }
 
-// TestDedupAuditFindsOrphans: a topic's directory is removed from raw, with the originals in it,
+// TestDedupAuditFindsOrphans_Long: a topic's directory is removed from raw, with the originals in it,
 // and from the sinks, while the claims still exist. Duplicates that are dropped after that are in
 // no sink, and the audit reports them.
-func TestDedupAuditFindsOrphans(t *testing.T) {
+func TestDedupAuditFindsOrphans_Long(t *testing.T) {
 	t.Parallel()
 	w := layTwinned(t, 2, dropping, func(s *harness.Stream) { s.Sinks = s.Sinks[:1] })
 	w.begin()
@@ -283,9 +283,9 @@ func TestDedupAuditFindsOrphans(t *testing.T) {
 	}
 }
 
-// TestDedupCoversASpanOfOnlyDuplicates: of a span all records are duplicates. It is covered all the
+// TestDedupCoversASpanOfOnlyDuplicates_Long: of a span all records are duplicates. It is covered all the
 // same, recovery does not come back to it, and the auditor is content.
-func TestDedupCoversASpanOfOnlyDuplicates(t *testing.T) {
+func TestDedupCoversASpanOfOnlyDuplicates_Long(t *testing.T) {
 	t.Parallel()
 	w := layTwinned(t, 2, dropping, nil)
 	w.begin()
@@ -310,9 +310,9 @@ func TestDedupCoversASpanOfOnlyDuplicates(t *testing.T) {
 	w.hold(w.truth(), 0)
 }
 
-// TestDedupKeepsStreamsSeparate: two streams with dedup read one topic. Neither treats the other's
+// TestDedupKeepsStreamsSeparate_Long: two streams with dedup read one topic. Neither treats the other's
 // records as originals.
-func TestDedupKeepsStreamsSeparate(t *testing.T) {
+func TestDedupKeepsStreamsSeparate_Long(t *testing.T) {
 	t.Parallel()
 	w := layTwinned(t, 2, dropping, nil)
 	other := suite.Stream(w.topic, w.raw)
@@ -346,9 +346,9 @@ func TestDedupKeepsStreamsSeparate(t *testing.T) {
 	}
 }
 
-// TestDedupIsValidated: drop mode is refused if it would be wrong, and otherwise `validate` reports
+// TestDedupIsValidated_Long: drop mode is refused if it would be wrong, and otherwise `validate` reports
 // its cost.
-func TestDedupIsValidated(t *testing.T) {
+func TestDedupIsValidated_Long(t *testing.T) {
 	t.Parallel()
 	w := layTwinned(t, 2, harness.Dedup{Mode: "drop", Window: "5m", Entries: 5_000_000}, nil)
 	s := &w.node.Streams[0]

@@ -14,9 +14,9 @@ import (
 	"github.com/stream-arrow/twgd/test/servers"
 )
 
-// TestDedupForgets: behind its window a content is new again, and beyond the cap the oldest are
+// TestDedupForgets_Long: behind its window a content is new again, and beyond the cap the oldest are
 // forgotten early, which shows.
-func TestDedupForgets(t *testing.T) {
+func TestDedupForgets_Long(t *testing.T) {
 	t.Parallel()
 	w := layTwinned(t, 2, harness.Dedup{Mode: "drop", Window: "1s"}, nil)
 	w.begin()
@@ -61,7 +61,7 @@ func values(partition int32, all []string) (out []harness.Record) {
 }
 
 // The first write below _duplicates takes the log over. If it is throttled, its outcome is unknown.
-func TestSinksWaitForAThrottledFirstWriteOfTheDuplicateLog(t *testing.T) {
+func TestSinksWaitForAThrottledFirstWriteOfTheDuplicateLog_Long(t *testing.T) {
 	t.Parallel()
 	faults, err := servers.NewS3Faults(suite.S3)
 	harness.Must(t, err)
@@ -85,9 +85,9 @@ func TestSinksWaitForAThrottledFirstWriteOfTheDuplicateLog(t *testing.T) {
 	}
 }
 
-// TestDedupNotesFail: an answer about a note is lost, and then no note can be written for a while.
+// TestDedupNotesFail_Long: an answer about a note is lost, and then no note can be written for a while.
 // Ingestion continues, nothing is lost, and the sinks wait, so that they get no duplicate.
-func TestDedupNotesFail(t *testing.T) {
+func TestDedupNotesFail_Long(t *testing.T) {
 	t.Parallel()
 	faults, err := servers.NewS3Faults(suite.S3)
 	harness.Must(t, err)
@@ -142,9 +142,9 @@ func (w *twinned) dropped() int64 {
 	return int64(w.metric("twg_drops_total"))
 }
 
-// TestDedupIsTurnedOff: after dedup was turned off, a new sink still does not get the duplicates
+// TestDedupIsTurnedOff_Long: after dedup was turned off, a new sink still does not get the duplicates
 // that were dropped before, and gets all later records.
-func TestDedupIsTurnedOff(t *testing.T) {
+func TestDedupIsTurnedOff_Long(t *testing.T) {
 	t.Parallel()
 	w := layTwinned(t, 2, dropping, nil)
 	w.begin()
@@ -167,9 +167,9 @@ func TestDedupIsTurnedOff(t *testing.T) {
 	w.audited("--rows")
 }
 
-// TestDedupDamagedNotes: damage of a note is named, by the auditor and by the check of raw, and
+// TestDedupDamagedNotes_Long: damage of a note is named, by the auditor and by the check of raw, and
 // nothing else is believed for it.
-func TestDedupDamagedNotes(t *testing.T) {
+func TestDedupDamagedNotes_Long(t *testing.T) {
 	t.Parallel()
 	w := layTwinned(t, 2, dropping, nil)
 	w.begin()

@@ -99,8 +99,8 @@ func (w *twinned) drops(n int64) {
 	})
 }
 
-// TestDedupMeasureCounts: what is sent twice is counted, and nothing is dropped.
-func TestDedupMeasureCounts(t *testing.T) {
+// TestDedupMeasureCounts_Long: what is sent twice is counted, and nothing is dropped.
+func TestDedupMeasureCounts_Long(t *testing.T) {
 	t.Parallel()
 	w := layTwinned(t, 4, harness.Dedup{Mode: "measure", Window: "1m"}, nil)
 	w.begin()
@@ -129,9 +129,9 @@ func TestDedupMeasureCounts(t *testing.T) {
 	}
 }
 
-// TestDedupMeasureWithoutACluster: without a cluster, all records pass and are counted as
+// TestDedupMeasureWithoutACluster_Long: without a cluster, all records pass and are counted as
 // unchecked.
-func TestDedupMeasureWithoutACluster(t *testing.T) {
+func TestDedupMeasureWithoutACluster_Long(t *testing.T) {
 	t.Parallel()
 	w := layTwinned(t, 2, harness.Dedup{Mode: "measure"}, nil)
 	w.node.Cluster = nil
@@ -145,9 +145,9 @@ func TestDedupMeasureWithoutACluster(t *testing.T) {
 	harness.SameIDs(t, "the table", harness.TableIDs(t, w.dsn, "orders"), suite.IDs(w.topic, w.Acked()))
 }
 
-// TestDedupDropLeavesEachContentOnce: raw has all, the sinks have each content once, and a sink
+// TestDedupDropLeavesEachContentOnce_Long: raw has all, the sinks have each content once, and a sink
 // that comes later leaves out the same ones.
-func TestDedupDropLeavesEachContentOnce(t *testing.T) {
+func TestDedupDropLeavesEachContentOnce_Long(t *testing.T) {
 	t.Parallel()
 	w := layTwinned(t, 4, harness.Dedup{Mode: "drop", Window: "1m"}, nil)
 	w.begin()
@@ -184,9 +184,9 @@ func TestDedupDropLeavesEachContentOnce(t *testing.T) {
 	}
 }
 
-// TestDedupRecoveryDropsTheSame: what a sink did not take while it was away, and what did not fit into
+// TestDedupRecoveryDropsTheSame_Long: what a sink did not take while it was away, and what did not fit into
 // its lane's queue, is read from raw without the records that the others were offered without.
-func TestDedupRecoveryDropsTheSame(t *testing.T) {
+func TestDedupRecoveryDropsTheSame_Long(t *testing.T) {
 	t.Parallel()
 	faults, err := servers.NewTCPFaults(suite.Postgres.Addr())
 	harness.Must(t, err)

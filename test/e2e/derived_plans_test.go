@@ -160,7 +160,7 @@ func editQueriesThroughKills(t *testing.T, nodes, kills int) *planBed {
 	return b
 }
 
-func TestEditedQueriesSurviveKills(t *testing.T) {
+func TestEditedQueriesSurviveKills_Long(t *testing.T) {
 	t.Parallel()
 	b := editQueriesThroughKills(t, 1, 1)
 	b.succeeds("recover --sink db --from 0 --to 100000")

@@ -29,7 +29,7 @@ func (b *bed) sendValue(value string) {
 		Headers: []harness.Header{{Key: "user", Value: []byte("secret")}}})
 }
 
-func TestEverySinkCountsTheMisfitsThatItsQueryReads(t *testing.T) {
+func TestEverySinkCountsTheMisfitsThatItsQueryReads_Long(t *testing.T) {
 	t.Parallel()
 	sinks := []harness.Sink{basketsInPostgres(t, "").Sink, basketsInParquet(t, "").Sink, basketsInKafka(t, "").Sink}
 	b := layTable(t, "select id, zip from s where level >= 0", sinks...)
@@ -59,7 +59,7 @@ func TestEverySinkCountsTheMisfitsThatItsQueryReads(t *testing.T) {
 	}
 }
 
-func TestKafkaSinkWithholdsKeyAndHeaders(t *testing.T) {
+func TestKafkaSinkWithholdsKeyAndHeaders_Long(t *testing.T) {
 	t.Parallel()
 	k := basketsInKafka(t, "")
 	k.Other["kafka"].(map[string]any)["metadata"] = "key"

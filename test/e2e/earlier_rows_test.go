@@ -103,7 +103,7 @@ func (r *reloadRig) reported(want ...string) {
 	}
 }
 
-func TestNewRawRefusesSinksUntilTheirRowsAreRemoved(t *testing.T) {
+func TestNewRawRefusesSinksUntilTheirRowsAreRemoved_Long(t *testing.T) {
 	t.Parallel()
 	r := newReloadRig(t)
 	r.ask(0, "loaded 2 new records", "run", "--once")

@@ -104,8 +104,8 @@ func TestHeadersNullsAndEmptyValuesAreKept(t *testing.T) {
 	b.everywhere(lake, dsn, b.Acked())
 }
 
-// TestJSONNullDiffersFromSQLNull: what JSON calls a null is not what SQL calls one.
-func TestJSONNullDiffersFromSQLNull(t *testing.T) {
+// TestJSONNullDiffersFromSQLNull_Long: what JSON calls a null is not what SQL calls one.
+func TestJSONNullDiffersFromSQLNull_Long(t *testing.T) {
 	t.Parallel()
 	dsn := suite.Database(t)
 	b := lay(t, 1, func(s *harness.Stream) {
@@ -122,8 +122,8 @@ func TestJSONNullDiffersFromSQLNull(t *testing.T) {
 	}
 }
 
-// TestUnusualTimestampsAreKept: no timestamp, an absurd one, and the broker's own.
-func TestUnusualTimestampsAreKept(t *testing.T) {
+// TestUnusualTimestampsAreKept_Long: no timestamp, an absurd one, and the broker's own.
+func TestUnusualTimestampsAreKept_Long(t *testing.T) {
 	t.Parallel()
 	lake, dsn := "file://"+harness.Dir(t), suite.Database(t)
 	topic := suite.Topic(t, 1, map[string]string{"message.timestamp.after.max.ms": "9223372036854775807"})
@@ -185,9 +185,9 @@ func TestAbortedTransactionsFollowTheIsolationLevel(t *testing.T) {
 	}
 }
 
-// TestRepeatedOffsetsInABatchAreRecounted: a broker takes a batch whose records all say that they
+// TestRepeatedOffsetsInABatchAreRecounted_Long: a broker takes a batch whose records all say that they
 // are the first of it. They are stored as the broker counted them, and reading goes on.
-func TestRepeatedOffsetsInABatchAreRecounted(t *testing.T) {
+func TestRepeatedOffsetsInABatchAreRecounted_Long(t *testing.T) {
 	t.Parallel()
 	b := lay(t, 1, nil)
 	b.node.Start()

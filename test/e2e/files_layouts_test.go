@@ -62,7 +62,7 @@ func (b *layoutBed) twgd(command, want string) {
 	}
 }
 
-func TestFilesAsOtherProgramsWriteThem(t *testing.T) {
+func TestFilesAsOtherProgramsWriteThem_Long(t *testing.T) {
 	t.Parallel()
 	forEachLayout(t, func(*layoutBed) string { return "" }, func(b *layoutBed) {
 		b.twgd("audit --end-to-end --strict", "0 differences")

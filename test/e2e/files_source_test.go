@@ -37,7 +37,7 @@ func filesRig(t *testing.T) *sourceRig {
 	}
 }
 
-func TestFilesSource(t *testing.T) {
+func TestFilesSource_Long(t *testing.T) {
 	t.Parallel()
 	filesRig(t).works()
 }

@@ -103,7 +103,7 @@ __attribute__((export_name("mask"))) int mask(volatile char *text, int size, int
 }
 __attribute__((export_name("luhn"))) int luhn(char *text, int size) { return 0; }`
 
-func TestFunctionsInC(t *testing.T) {
+func TestFunctionsInC_Long(t *testing.T) {
 	t.Parallel()
 	clang := func(args ...string) error { return servers.Clang(t.Context(), args...) }
 	module := buildExample(t, "mask.c", "clang", clang)
@@ -242,7 +242,7 @@ with sqlite3.connect(sys.argv[1]) as db:
     db.executemany("insert into customers values (?, ?, ?)", [(n, f"Søren {n}", ["gold", None][n % 2]) for n in range(1000) if n % 10 != 7])
 print("null")`
 
-func TestSidecarOutageDelaysOnlyItsOwnSinks(t *testing.T) {
+func TestSidecarOutageDelaysOnlyItsOwnSinks_Long(t *testing.T) {
 	t.Parallel()
 	dir := harness.Dir(t)
 	certificates, err := servers.MakeCertificates(dir)
@@ -299,7 +299,7 @@ func TestSidecarOutageDelaysOnlyItsOwnSinks(t *testing.T) {
 	}
 }
 
-func TestSidecarForXSLT(t *testing.T) {
+func TestSidecarForXSLT_Long(t *testing.T) {
 	t.Parallel()
 	sidecar := startSidecar(t, nil, functionExamples+"xslt.py", functionExamples+"invoice.xsl")
 	b := layFunctions(t, map[string]any{"format": "xml", "columns": map[string]string{"id": "bigint"}}, "select id, xslt(__kafka_value) as invoice from s",

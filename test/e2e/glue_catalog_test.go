@@ -52,7 +52,7 @@ all = [glue.get_table(DatabaseName="sales", Name="orders")["Table"]] + glue.get_
 print(json.dumps([c["Type"] for one in all for c in one["StorageDescriptor"]["Columns"] if c["Name"] == "n"]))
 `
 
-func TestGlueCatalog(t *testing.T) {
+func TestGlueCatalog_Long(t *testing.T) {
 	t.Parallel()
 	moto, err := servers.Moto(t.Context())
 	harness.Must(t, err)

@@ -11,7 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/test/harness"
 )
 
-func TestHTTPSourceReportsWhatItCannotUse(t *testing.T) {
+func TestHTTPSourceReportsWhatItCannotUse_Long(t *testing.T) {
 	t.Parallel()
 	address := newListeners(t).addresses[0]
 	r := &sourceRig{t: t, source: func(int) map[string]any {

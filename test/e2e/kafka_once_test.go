@@ -30,7 +30,7 @@ func copiedOnce(t *testing.T, s *harness.Suite, source harness.Topic, copy strin
 }
 
 // A stream that delivered at least once continues with transactions. The source is compacted and allows large records.
-func TestKafkaSinkMovesToVersion2(t *testing.T) {
+func TestKafkaSinkMovesToVersion2_Long(t *testing.T) {
 	t.Parallel()
 	settings := map[string]string{"cleanup.policy": "compact", "retention.ms": "-1", "max.message.bytes": "3000000"}
 	source, before, dir := suite.Topic(t, 3, settings), suite.Topic(t, 3, settings).Name, harness.Dir(t)

@@ -95,7 +95,7 @@ func TestKafkaSink(t *testing.T) {
 	}
 }
 
-func TestKafkaSinkRejectsGoToTheQuarantineTopic(t *testing.T) {
+func TestKafkaSinkRejectsGoToTheQuarantineTopic_Long(t *testing.T) {
 	t.Parallel()
 	brokers, source := suite.Kafka.Brokers(), suite.Topic(t, 1, nil)
 	strict := suite.Topic(t, 1, map[string]string{"cleanup.policy": "compact", "max.message.bytes": "5000", "message.timestamp.before.max.ms": "86400000"})
@@ -143,7 +143,7 @@ func TestKafkaSinkRejectsGoToTheQuarantineTopic(t *testing.T) {
 }
 
 // The configuration cannot show this loop, because the sink uses another listener of the broker.
-func TestKafkaSinkRefusesItsOwnSource(t *testing.T) {
+func TestKafkaSinkRefusesItsOwnSource_Long(t *testing.T) {
 	t.Parallel()
 	suite.NeedsOurOwn(t, servers.EnvBrokers)
 	source := suite.Topic(t, 1, nil)

@@ -35,9 +35,9 @@ type kafkaTopic struct {
 	opt  kafka.Options
 }
 
-// TestKafkaSource is the Kafka source against a real broker: what a broker in memory cannot vouch
+// TestKafkaSource_Long is the Kafka source against a real broker: what a broker in memory cannot vouch
 // for.
-func TestKafkaSource(t *testing.T) {
+func TestKafkaSource_Long(t *testing.T) {
 	t.Parallel()
 	data := t.TempDir()
 	k, err := servers.Kafka(t.Context(), servers.KafkaOptions{Faults: true, Properties: map[string]string{"log.dirs": data}})

@@ -24,7 +24,7 @@ func (p *project) says(code int, want string, args ...string) {
 	}
 }
 
-func TestRetypedPostgresColumnIsNeverNull(t *testing.T) {
+func TestRetypedPostgresColumnIsNeverNull_Long(t *testing.T) {
 	t.Parallel()
 	p := newProject(t, "postgres")
 	p.save("a.csv", "total,seen\n12.50,1767225600000\n8.25,1767225601000\n")

@@ -29,7 +29,7 @@ func (r replica) derive(queries ...string) {
 	}
 }
 
-func TestLatestRowsOfADerivedTable(t *testing.T) {
+func TestLatestRowsOfADerivedTable_Long(t *testing.T) {
 	t.Parallel()
 	changeDerivedRows(derivedReplica(t, harness.Postgres{}, filteredShares...), "db")
 }

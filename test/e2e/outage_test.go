@@ -70,9 +70,9 @@ func (b *bed) nothingRejected() {
 	}
 }
 
-// TestFailedLoginRejectsNothing: a sink that cannot be logged into claims nothing and rejects
+// TestFailedLoginRejectsNothing_Long: a sink that cannot be logged into claims nothing and rejects
 // nothing, and has all once it can.
-func TestFailedLoginRejectsNothing(t *testing.T) {
+func TestFailedLoginRejectsNothing_Long(t *testing.T) {
 	suite.NeedsOurOwn(t, servers.EnvPG)
 	t.Parallel()
 	dsn := suite.Database(t)
@@ -94,9 +94,9 @@ func TestFailedLoginRejectsNothing(t *testing.T) {
 	harness.SameIDs(t, "the table", harness.TableIDs(t, dsn, "orders"), suite.IDs(b.topic, b.Acked()))
 }
 
-// TestFullDatabaseDiskRejectsNothing: the database's disk is full. No record is rejected, the
+// TestFullDatabaseDiskRejectsNothing_Long: the database's disk is full. No record is rejected, the
 // intake continues, and all records arrive.
-func TestFullDatabaseDiskRejectsNothing(t *testing.T) {
+func TestFullDatabaseDiskRejectsNothing_Long(t *testing.T) {
 	t.Parallel()
 	dsn := suite.Database(t)
 	b := lay(t, 3, func(s *harness.Stream) {
@@ -134,9 +134,9 @@ func TestFullDatabaseDiskRejectsNothing(t *testing.T) {
 	harness.SameIDs(t, "the table", harness.TableIDs(t, dsn, "orders"), suite.IDs(b.topic, want))
 }
 
-// TestDroppedTableBlocksItsSink: a table that is gone blocks its sink, with the reason; after it is
+// TestDroppedTableBlocksItsSink_Long: a table that is gone blocks its sink, with the reason; after it is
 // made again all arrives.
-func TestDroppedTableBlocksItsSink(t *testing.T) {
+func TestDroppedTableBlocksItsSink_Long(t *testing.T) {
 	t.Parallel()
 	dsn := suite.Database(t)
 	b := lay(t, 1, func(s *harness.Stream) { s.Sinks = []harness.Sink{harness.ToPostgres("db", dsn)} })

@@ -11,7 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/test/harness"
 )
 
-func TestOutcomesOfRulesAreLoadedAuditedRebuiltAndErased(t *testing.T) {
+func TestOutcomesOfRulesAreLoadedAuditedRebuiltAndErased_Long(t *testing.T) {
 	t.Parallel()
 	dsn := suite.Database(t)
 	b := lay(t, 1, func(s *harness.Stream) {

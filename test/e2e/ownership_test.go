@@ -18,9 +18,9 @@ func segments(key string) bool {
 	return strings.HasSuffix(key, ".avro") && !strings.Contains(key, "/_")
 }
 
-// TestStaleWriterChangesNothing: a writer that was stopped across a rebalance comes back with open
+// TestStaleWriterChangesNothing_Long: a writer that was stopped across a rebalance comes back with open
 // records and does not touch what the next one stored.
-func TestStaleWriterChangesNothing(t *testing.T) {
+func TestStaleWriterChangesNothing_Long(t *testing.T) {
 	t.Parallel()
 	const age = 12 * time.Second // the writer must be stopped within it
 	raw := suite.Bucket(t, "raw")
@@ -103,10 +103,10 @@ func TestRebalanceStoresOpenRecordsOnce(t *testing.T) {
 	harness.SameRecords(t, "raw", b.records(), b.Acked())
 }
 
-// TestPartitionsMoveWithoutASessionTimeout: a node that is killed and started again has its
+// TestPartitionsMoveWithoutASessionTimeout_Long: a node that is killed and started again has its
 // partitions back long before its session ends, and those of a node that stops go to the others at
 // once.
-func TestPartitionsMoveWithoutASessionTimeout(t *testing.T) {
+func TestPartitionsMoveWithoutASessionTimeout_Long(t *testing.T) {
 	t.Parallel()
 	b := lay(t, 4, func(s *harness.Stream) {
 		s.Raw = harness.Raw{To: suite.Bucket(t, "raw")}
@@ -157,8 +157,8 @@ func TestUnstoredRecordsAreReadAgainAfterAKill(t *testing.T) {
 	harness.SameRecords(t, "raw", b.records(), b.Acked())
 }
 
-// TestShutdownStoresOpenRecords: SIGTERM stores what is open, however long it could have waited.
-func TestShutdownStoresOpenRecords(t *testing.T) {
+// TestShutdownStoresOpenRecords_Long: SIGTERM stores what is open, however long it could have waited.
+func TestShutdownStoresOpenRecords_Long(t *testing.T) {
 	t.Parallel()
 	b := lay(t, 1, func(s *harness.Stream) { s.Raw.Flush.Age = "30m" })
 	b.node.Start()
@@ -206,9 +206,9 @@ func TestShutdownWithRawDownCommitsNothing(t *testing.T) {
 	harness.SameRecords(t, "raw", b.records(), b.Acked())
 }
 
-// TestChainContinuesWithAnotherFlushSize: a segment is stored, and the process is killed
+// TestChainContinuesWithAnotherFlushSize_Long: a segment is stored, and the process is killed
 // immediately after. The next process makes different segments.
-func TestChainContinuesWithAnotherFlushSize(t *testing.T) {
+func TestChainContinuesWithAnotherFlushSize_Long(t *testing.T) {
 	t.Parallel()
 	b := lay(t, 1, func(s *harness.Stream) {
 		s.Raw = harness.Raw{To: suite.Bucket(t, "raw"), Flush: harness.Flush{Records: 100, Age: "10m"}}
@@ -231,9 +231,9 @@ func TestChainContinuesWithAnotherFlushSize(t *testing.T) {
 	harness.SameRecords(t, "raw", b.records(), b.Acked())
 }
 
-// TestStoredPositionOverridesTheGroupOffset: whatever becomes of the group's offset, the chain goes
+// TestStoredPositionOverridesTheGroupOffset_Long: whatever becomes of the group's offset, the chain goes
 // on where it ends.
-func TestStoredPositionOverridesTheGroupOffset(t *testing.T) {
+func TestStoredPositionOverridesTheGroupOffset_Long(t *testing.T) {
 	t.Parallel()
 	for name, at := range map[string]int64{"ahead": 900, "back": 50, "inside": 150, "expires": -1} {
 		t.Run(name, func(t *testing.T) {
@@ -265,9 +265,9 @@ func TestStoredPositionOverridesTheGroupOffset(t *testing.T) {
 	}
 }
 
-// TestLatestIsFixedAtTheFirstStart: the first offsets of a stream are fixed at its first start,
+// TestLatestIsFixedAtTheFirstStart_Long: the first offsets of a stream are fixed at its first start,
 // even if no record was read then.
-func TestLatestIsFixedAtTheFirstStart(t *testing.T) {
+func TestLatestIsFixedAtTheFirstStart_Long(t *testing.T) {
 	t.Parallel()
 	b := lay(t, 1, func(s *harness.Stream) { s.Source.Kafka.Start = "latest" })
 	old := b.Send(harness.Plain(0, 5, 10)...)

@@ -18,9 +18,9 @@ import (
 	"github.com/stream-arrow/twgd/test/servers"
 )
 
-// TestParquetOnS3 runs the suite of all sinks on a real S3 server, and the faults that only one
+// TestParquetOnS3_Long runs the suite of all sinks on a real S3 server, and the faults that only one
 // has.
-func TestParquetOnS3(t *testing.T) {
+func TestParquetOnS3_Long(t *testing.T) {
 	t.Parallel()
 	s := suite.S3
 	f, err := servers.NewS3Faults(s)

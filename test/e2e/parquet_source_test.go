@@ -30,7 +30,7 @@ func parquetReader(t *testing.T, function, onError string) (n *harness.Node, pat
 	return suite.Node(t, "n0", c), path
 }
 
-func TestParquetSourceVerifiesChecksums(t *testing.T) {
+func TestParquetSourceVerifiesChecksums_Long(t *testing.T) {
 	t.Parallel()
 	n, path := parquetReader(t, "checksums", "stop")
 	good, err := os.ReadFile(path)

@@ -214,9 +214,9 @@ func checkTypes(t *testing.T, got foreign) {
 	}
 }
 
-// TestParquetFlippedByte: the checksum of a page's zstd frame makes other readers notice a byte
+// TestParquetFlippedByte_Long: the checksum of a page's zstd frame makes other readers notice a byte
 // that changed on the disk.
-func TestParquetFlippedByte(t *testing.T) {
+func TestParquetFlippedByte_Long(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	s := openParquet(t, dir, "zstd")

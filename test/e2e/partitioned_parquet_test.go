@@ -98,7 +98,7 @@ func (b *datedBed) readable() {
 	b.compare("pyarrow", got["pyarrow"], b.wanted())
 }
 
-func TestPartitionByHour(t *testing.T) {
+func TestPartitionByHour_Long(t *testing.T) {
 	t.Parallel()
 	b := layDated(t, "hour")
 	b.sendAt("1", append(interleaved(200, 3), time.Time{})...)

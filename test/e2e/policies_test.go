@@ -257,7 +257,7 @@ func TestRehearsalFailsIfMaintenanceIsRefused_Long(t *testing.T) {
 	}
 }
 
-func TestValidateReadsTheBucketsRules(t *testing.T) {
+func TestValidateReadsTheBucketsRules_Long(t *testing.T) {
 	t.Parallel()
 	createOnly := denying(t, suite.S3.Endpoint(), func(r *http.Request) bool {
 		return r.Method == http.MethodPut && r.Header.Get("If-None-Match") == "" && !r.URL.Query().Has("uploadId")

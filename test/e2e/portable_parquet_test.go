@@ -29,7 +29,7 @@ type sampleLake struct {
 	grown  bool // later files have more columns, so readers must merge the schemas
 }
 
-func TestPortableParquet(t *testing.T) {
+func TestPortableParquet_Long(t *testing.T) {
 	t.Parallel()
 	lakes := sampleLakes(t, 1700)
 	for _, l := range lakes {

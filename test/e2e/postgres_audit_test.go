@@ -17,7 +17,7 @@ import (
 	"github.com/stream-arrow/twgd/test/servers"
 )
 
-func TestAuditOfSourceTables(t *testing.T) {
+func TestAuditNamesDifferencesFromSourceTables_Long(t *testing.T) {
 	t.Parallel()
 	auditNamesDifferences(t, logicalServer(t, false, nil))
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/stream-arrow/twgd/test/servers"
 )
 
-func TestReplicaFollowsItsSource(t *testing.T) {
+func TestReplicaFollowsItsSource_Long(t *testing.T) {
 	t.Parallel()
 	b := layMirror(t, logicalServer(t, false, nil), items+"CREATE TABLE empty (id int PRIMARY KEY, at date)", "public.items", "public.empty")
 	for _, statement := range []string{"SELECT",

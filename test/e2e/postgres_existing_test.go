@@ -8,7 +8,7 @@ import (
 	"github.com/stream-arrow/twgd/test/harness"
 )
 
-func TestValidateComparesRecordsWithAPostgresTable(t *testing.T) {
+func TestValidateComparesRecordsWithAPostgresTable_Long(t *testing.T) {
 	t.Parallel()
 	dsn := suite.Database(t)
 	harness.Exec(t, dsn, "CREATE TABLE orders (id int PRIMARY KEY, name text NOT NULL, at timestamptz)")

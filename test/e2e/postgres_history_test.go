@@ -26,7 +26,7 @@ func onBothVersions(t *testing.T, tests map[string]func(*testing.T, *servers.Pos
 	}
 }
 
-func TestUnreadChangesSurviveARenameADropAndACopy(t *testing.T) {
+func TestUnreadChangesSurviveARenameADropAndACopy_Long(t *testing.T) {
 	t.Parallel()
 	storesUnreadChanges(t, logicalServer(t, false, nil))
 }

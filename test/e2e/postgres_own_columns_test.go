@@ -29,7 +29,7 @@ const (
 	recordWithANote = `{"id":4,"k":9,"note":"theirs"}` + "\n"
 )
 
-func TestAQueryColumnOverwritesTheUsersColumnOnlyIfAllowed(t *testing.T) {
+func TestAQueryColumnOverwritesTheUsersColumnOnlyIfAllowed_Long(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ before, after, options string }{
 		"in place":    {"select id, k from orders", "select id, k, email as note from orders", ""},
@@ -51,7 +51,7 @@ func TestAQueryColumnOverwritesTheUsersColumnOnlyIfAllowed(t *testing.T) {
 	}
 }
 
-func TestRenamingTheUsersColumnSavesItFromAField(t *testing.T) {
+func TestRenamingTheUsersColumnSavesItFromAField_Long(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		others     string
@@ -79,7 +79,7 @@ func TestRenamingTheUsersColumnSavesItFromAField(t *testing.T) {
 	}
 }
 
-func TestARewriteStopsAtAFieldThatThePlanDidNotKnow(t *testing.T) {
+func TestARewriteStopsAtAFieldThatThePlanDidNotKnow_Long(t *testing.T) {
 	l := newRepairLoad(t)
 	l.table("", "")
 	l.edit("json,", "json, others: ignore,")
@@ -102,7 +102,7 @@ func newSnapshotLoad(t *testing.T) *repairLoad {
 	return l
 }
 
-func TestASnapshotKeepsTheUsersValuesOfRemainingKeys(t *testing.T) {
+func TestASnapshotKeepsTheUsersValuesOfRemainingKeys_Long(t *testing.T) {
 	l := newSnapshotLoad(t)
 	l.exec(addOwnNote + "; create table calls (id bigint references orders on delete cascade); insert into calls values (2), (3)")
 	l.load("a.ndjson", `{"id":3,"k":1}`+"\n"+`{"id":4,"k":2}`+"\n")

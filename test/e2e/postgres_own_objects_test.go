@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestAPlanInventsNoRejectsForASnapshot(t *testing.T) {
+func TestAPlanInventsNoRejectsForASnapshot_Long(t *testing.T) {
 	l := newSnapshotLoad(t)
 	l.exec("alter table orders alter email set not null")
 	l.edit("k: bigint", "k: text")
@@ -18,7 +18,7 @@ func TestAPlanInventsNoRejectsForASnapshot(t *testing.T) {
 	l.twgd(0, "audit", "--values")
 }
 
-func TestAQuotientFollowsItsColumnToDecimal(t *testing.T) {
+func TestAQuotientFollowsItsColumnToDecimal_Long(t *testing.T) {
 	l := newRepairLoad(t)
 	l.table("select id, k / 2 as half from orders", "")
 	l.loadThree()
@@ -28,7 +28,7 @@ func TestAQuotientFollowsItsColumnToDecimal(t *testing.T) {
 	l.twgd(0, "audit", "--values")
 }
 
-func TestAColumnThatLeavesTheQueryIsClearedOrAnnounced(t *testing.T) {
+func TestAColumnThatLeavesTheQueryIsClearedOrAnnounced_Long(t *testing.T) {
 	t.Parallel()
 	for name, query := range map[string]string{"in place": "select id from orders", "replacement": "select id::text as id from orders"} {
 		t.Run(name, func(t *testing.T) {
@@ -49,7 +49,7 @@ func TestAColumnThatLeavesTheQueryIsClearedOrAnnounced(t *testing.T) {
 	}
 }
 
-func TestARetypeKeepsViewsOfTheKeyAndOfWholeRows(t *testing.T) {
+func TestARetypeKeepsViewsOfTheKeyAndOfWholeRows_Long(t *testing.T) {
 	t.Parallel()
 	for name, view := range map[string]string{"key": "select o.id, count(*) as n from orders o group by o.k", "row": "select o.id, one(o) as n from orders o"} {
 		t.Run(name, func(t *testing.T) {
@@ -67,7 +67,7 @@ func TestARetypeKeepsViewsOfTheKeyAndOfWholeRows(t *testing.T) {
 	}
 }
 
-func TestANewKeyIsRefusedUnderAViewThatGroupsByTheOldOne(t *testing.T) {
+func TestANewKeyIsRefusedUnderAViewThatGroupsByTheOldOne_Long(t *testing.T) {
 	l := newRepairLoad(t)
 	l.table("", latestByK)
 	l.loadThree()
@@ -78,7 +78,7 @@ func TestANewKeyIsRefusedUnderAViewThatGroupsByTheOldOne(t *testing.T) {
 	l.prints(0, "apply --yes")
 }
 
-func TestAPlanNamesWhatUsesARowType(t *testing.T) {
+func TestAPlanNamesWhatUsesARowType_Long(t *testing.T) {
 	l := newRepairLoad(t)
 	l.table("", "")
 	l.loadThree()

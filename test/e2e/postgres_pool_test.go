@@ -9,7 +9,7 @@ import (
 	"github.com/stream-arrow/twgd/test/harness"
 )
 
-func TestValidateComparesPoolsWithTheConnectionLimit(t *testing.T) {
+func TestValidateComparesPoolsWithTheConnectionLimit_Long(t *testing.T) {
 	t.Parallel()
 	admin := suite.Database(t)
 	login, err := url.Parse(admin)

@@ -12,7 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/test/servers"
 )
 
-func TestPostgresTablesComeAndGo(t *testing.T) {
+func TestStoppedPostgresTablesAreReported_Long(t *testing.T) {
 	t.Parallel()
 	reportsStoppedTables(t, logicalServer(t, false, nil))
 }

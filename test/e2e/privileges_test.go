@@ -12,7 +12,7 @@ import (
 )
 
 // The statements that validate prints are all that a sink needs for a table that another role owns.
-func TestValidateNamesMissingPrivileges(t *testing.T) {
+func TestValidateNamesMissingPrivileges_Long(t *testing.T) {
 	suite.NeedsOurOwn(t, servers.EnvPG)
 	t.Parallel()
 	dsn, role := suite.Database(t), "r"+strings.ToLower(rand.Text())

@@ -95,7 +95,7 @@ func (p *protoBed) ingest(records []harness.Record) {
 	p.succeeds(`"state":"SENT"`, "raw", "cat", "--decode")
 }
 
-func TestProtobufFile(t *testing.T) {
+func TestProtobufFile_Long(t *testing.T) {
 	t.Parallel()
 	p := layProto(t, func(work string) map[string]any {
 		return map[string]any{"format": "protobuf", "schema": "file://" + work + "/shop.proto", "message": "shop.Order"}

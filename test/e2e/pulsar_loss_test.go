@@ -30,7 +30,7 @@ client.close()
 print("null")
 `
 
-func TestPulsarKeepsCompressedEmptyValues(t *testing.T) {
+func TestPulsarKeepsCompressedEmptyValues_Long(t *testing.T) {
 	s := newPulsarSource(t, usePulsar(t), 0, "twgd")
 	values := map[string][]byte{"empty": {}, "null": nil, "zero": {0}}
 	harness.Must(t, servers.PulsarPython(t.Context(), pulsarEmptyValues, nil, new(any), s.server.URL, s.name("orders")))
@@ -199,7 +199,7 @@ func TestPulsarFollowsSequenceIDsFromPython_Long(t *testing.T) {
 	}
 }
 
-func TestPulsarReviewEndsAtTheCursor(t *testing.T) {
+func TestPulsarReviewEndsAtTheCursor_Long(t *testing.T) {
 	s := newPulsarSource(t, usePulsar(t), 0, "twgd")
 	s.retain()
 	s.send("orders", 0, 250)

@@ -107,7 +107,7 @@ func pulsarConformance(t *testing.T, server *servers.PulsarServer, subscription 
 	}
 }
 
-func TestPulsarConformance(t *testing.T) { pulsarConformance(t, usePulsar(t), "twgd") }
+func TestPulsarConformance_Long(t *testing.T) { pulsarConformance(t, usePulsar(t), "twgd") }
 
 func TestPulsarReaderConformance_Long(t *testing.T) { pulsarConformance(t, usePulsar(t), "") }
 

@@ -56,7 +56,7 @@ client.close()
 print(json.dumps(results.count(pulsar.Result.Ok)))
 `
 
-func TestPulsarLoadsAvroFromPython(t *testing.T) {
+func TestPulsarLoadsAvroFromPython_Long(t *testing.T) {
 	r, b := pulsarRig(t, 2)
 	var batched int
 	harness.Must(t, servers.PulsarPython(t.Context(), pulsarOrders, nil, &batched, b.server.URL, b.name("orders")))

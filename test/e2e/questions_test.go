@@ -49,9 +49,9 @@ func duckDB(t *testing.T, views, questions []string) (rows [][]string) {
 	return rows
 }
 
-// TestGuideQueriesAgreeInDuckDBAndPostgres: the sink of the guide is added to a running demo, and
+// TestGuideQueriesAgreeInDuckDBAndPostgres_Long: the sink of the guide is added to a running demo, and
 // DuckDB and Postgres answer the guide's questions with the same rows.
-func TestGuideQueriesAgreeInDuckDBAndPostgres(t *testing.T) {
+func TestGuideQueriesAgreeInDuckDBAndPostgres_Long(t *testing.T) {
 	t.Parallel()
 	dsn, dir := suite.Database(t), filepath.Join(harness.Dir(t), "demo")
 	fill := strings.NewReplacer("postgres://user:password@localhost:5432/demo", dsn, "/tmp/twgd-demo", dir)
@@ -157,9 +157,9 @@ func plain(t *testing.T, row string) (out map[string]any) {
 	return out
 }
 
-// TestGuideQuerySkipsUndecodableValues: the guide's query passes over values that are no text or no
+// TestGuideQuerySkipsUndecodableValues_Long: the guide's query passes over values that are no text or no
 // JSON.
-func TestGuideQuerySkipsUndecodableValues(t *testing.T) {
+func TestGuideQuerySkipsUndecodableValues_Long(t *testing.T) {
 	t.Parallel()
 	lake := harness.Dir(t)
 	b := lay(t, 1, func(s *harness.Stream) { s.Sinks = []harness.Sink{harness.ToParquet("lake", "file://"+lake)} })

@@ -310,9 +310,9 @@ func download(t *testing.T, b objstore.Bucket, dir string) (paths []string) {
 	return paths
 }
 
-// TestRecipesOfTheGuide runs the queries of docs/reference/reading-raw.md over raw of both layouts. In one
+// TestRecipesOfTheGuide_Long runs the queries of docs/reference/reading-raw.md over raw of both layouts. In one
 // of them half of the records lie in segments and in the log.
-func TestRecipesOfTheGuide(t *testing.T) {
+func TestRecipesOfTheGuide_Long(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/reference/reading-raw.md")
 	if err != nil {

@@ -31,7 +31,7 @@ records = raw.filter(pl.col("kind") == "record").unique(["__kafka_topic_id", "__
 print(json.dumps([f"{o} {v and v[:1]}" for o, v in records.select("__kafka_offset", "__kafka_value").sort("__kafka_offset").rows()]))
 `
 
-func TestRawIsReadByPolars(t *testing.T) {
+func TestRawIsReadByPolars_Long(t *testing.T) {
 	t.Parallel()
 	bucket, err := objstore.Open(t.Context(), "mem://"+rand.Text(), objstore.Options{})
 	harness.Must(t, err)

@@ -19,7 +19,7 @@ import (
 const readOnlyTmp = `set -e; mount --bind "$0" "$0"; mount --rbind /tmp /tmp; mount -o remount,bind,ro /tmp
 test ! -w /tmp; unset TMPDIR; exec "$@"`
 
-func TestCommandsWorkWithAReadOnlyTmp(t *testing.T) {
+func TestCommandsWorkWithAReadOnlyTmp_Long(t *testing.T) {
 	t.Parallel()
 	dir := harness.Dir(t)
 	bucket, err := suite.S3.NewBucket(t.Context())

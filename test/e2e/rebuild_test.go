@@ -85,7 +85,7 @@ func (b *retypeBed) counts(misfits float64, rejected int64) {
 
 const discountTotals = "min(pg_typeof(discount)::text), count(*), sum(discount), count(_extra)"
 
-func TestRetypeCorrectsSums(t *testing.T) {
+func TestRetypeCorrectsSums_Long(t *testing.T) {
 	t.Parallel()
 	columns := map[string]string{"id": "bigint", "discount": "bigint"}
 	b := layRetype(t, columns)
@@ -126,7 +126,7 @@ func TestRetypeCorrectsSums(t *testing.T) {
 	b.files(later, "decimal128(38, 2) 25106 62602.50 0")
 }
 
-func TestRetypeLosesNoValue(t *testing.T) {
+func TestRetypeLosesNoValue_Long(t *testing.T) {
 	t.Parallel()
 	columns := map[string]string{"id": "bigint", "discount": "text"}
 	b := layRetype(t, columns)
@@ -161,7 +161,7 @@ func TestRetypeLosesNoValue(t *testing.T) {
 	b.table(discountTotals, "numeric 5 112.00 0")
 }
 
-func TestRecoveredRejectsCountAsWritten(t *testing.T) {
+func TestRecoveredRejectsCountAsWritten_Long(t *testing.T) {
 	t.Parallel()
 	b := layRetype(t, map[string]string{"id": "bigint", "discount": "bigint"})
 	b.node.Start()

@@ -83,8 +83,8 @@ func TestOnlyTheInvalidRecordIsQuarantined(t *testing.T) {
 	}
 }
 
-// TestValueTooLongForItsColumnIsQuarantined: a value that does not fit into the user's column.
-func TestValueTooLongForItsColumnIsQuarantined(t *testing.T) {
+// TestValueTooLongForItsColumnIsQuarantined_Long: a value that does not fit into the user's column.
+func TestValueTooLongForItsColumnIsQuarantined_Long(t *testing.T) {
 	t.Parallel()
 	never := false
 	b, dsn, quarantine := rejecting(t, func(s *harness.Sink) { s.Postgres.Create, s.Postgres.ValueAs = &never, "text" })
@@ -98,9 +98,9 @@ func TestValueTooLongForItsColumnIsQuarantined(t *testing.T) {
 	}
 }
 
-// TestNULIsQuarantinedByColumnType: an escaped zero in JSON is text to text, and nothing that jsonb
+// TestNULIsQuarantinedByColumnType_Long: an escaped zero in JSON is text to text, and nothing that jsonb
 // could hold; a real zero byte is for bytea alone.
-func TestNULIsQuarantinedByColumnType(t *testing.T) {
+func TestNULIsQuarantinedByColumnType_Long(t *testing.T) {
 	t.Parallel()
 	escaped, real := `{"name":"a\u0000b"}`, "a\x00b"
 	for as, rejects := range map[string][]int64{"text": {3}, "jsonb": {1, 3}, "bytea": nil} {
@@ -129,9 +129,9 @@ func TestNULIsQuarantinedByColumnType(t *testing.T) {
 	}
 }
 
-// TestOversizeRecordIsQuarantinedAsAPreview: a record that is too large for a sink is in raw, and a
+// TestOversizeRecordIsQuarantinedAsAPreview_Long: a record that is too large for a sink is in raw, and a
 // piece of it in the quarantine; the next one reaches the sink.
-func TestOversizeRecordIsQuarantinedAsAPreview(t *testing.T) {
+func TestOversizeRecordIsQuarantinedAsAPreview_Long(t *testing.T) {
 	t.Parallel()
 	dsn, quarantine := suite.Database(t), harness.Dir(t)
 	topic := suite.Topic(t, 1, map[string]string{"max.message.bytes": "2000000"})

@@ -112,7 +112,7 @@ func TestPostgresAccidentsAreRepaired_Long(t *testing.T) {
 	}
 }
 
-func TestPostgresTableFollowsItsKeyAndKeepsItsViews(t *testing.T) {
+func TestPostgresTableFollowsItsKeyAndKeepsItsViews_Long(t *testing.T) {
 	l := newRepairLoad(t)
 	l.table("", "")
 	l.loadThree()
@@ -142,7 +142,7 @@ func TestPostgresTableFollowsItsKeyAndKeepsItsViews(t *testing.T) {
 	l.selects("id", "w", "1 2 3 4")
 }
 
-func TestPostgresReplacementLosesNothingUnasked(t *testing.T) {
+func TestPostgresReplacementLosesNothingUnasked_Long(t *testing.T) {
 	l := newRepairLoad(t)
 	l.table("", "")
 	l.loadThree()
@@ -161,7 +161,7 @@ func TestPostgresReplacementLosesNothingUnasked(t *testing.T) {
 	l.selects("id, remark", "orders", "2:- 3:-")
 }
 
-func TestRecreatedTableLosesTheCoverageOfOtherWriters(t *testing.T) {
+func TestRecreatedTableLosesTheCoverageOfOtherWriters_Long(t *testing.T) {
 	l := newRepairLoad(t)
 	other := &repairLoad{newFileLoad(t, 2), l.dsn}
 	other.source = "topic: returns"
@@ -181,7 +181,7 @@ const failingDDL = `create function fail() returns event_trigger language plpgsq
 	if exists (select from pg_event_trigger_ddl_commands() where object_identity = 'public.orders') then raise insufficient_privilege; end if; end$$;
 	create event trigger fail on ddl_command_end execute function fail()`
 
-func TestInterruptedReshapeStillEmptiesOmittedColumns(t *testing.T) {
+func TestInterruptedReshapeStillEmptiesOmittedColumns_Long(t *testing.T) {
 	l := newRepairLoad(t)
 	l.table("", "")
 	l.loadThree()
@@ -193,7 +193,7 @@ func TestInterruptedReshapeStillEmptiesOmittedColumns(t *testing.T) {
 	l.selects("id, e, k, email", "orders", "1:a 1:b 2:c 3:d")
 }
 
-func TestTypeIsNotStoredIfItsTableCannotBeAltered(t *testing.T) {
+func TestTypeIsNotStoredIfItsTableCannotBeAltered_Long(t *testing.T) {
 	l := newRepairLoad(t)
 	l.table("", "")
 	l.loadThree()
@@ -213,7 +213,7 @@ func TestTypeIsNotStoredIfItsTableCannotBeAltered(t *testing.T) {
 	l.selects("k, pg_typeof(k)", "orders", "7:text 7:text 8:text 9:text")
 }
 
-func TestEditOfADamagedTableNeedsPartialForRowsThatRawLacks(t *testing.T) {
+func TestEditOfADamagedTableNeedsPartialForRowsThatRawLacks_Long(t *testing.T) {
 	l := newRepairLoad(t)
 	l.table("", "")
 	l.loadThree()
@@ -227,7 +227,7 @@ func TestEditOfADamagedTableNeedsPartialForRowsThatRawLacks(t *testing.T) {
 	l.selects("id, email", "orders", "1:a,b 2:c 3:d 9")
 }
 
-func TestPostgresTableIsSplitByTopic(t *testing.T) {
+func TestPostgresTableIsSplitByTopic_Long(t *testing.T) {
 	l := newRepairLoad(t)
 	l.table("", "table: everything, "+latestByK)
 	l.loadThree()
@@ -298,7 +298,7 @@ func TestInterruptedPostgresRebuildRepeatsLittle_Long(t *testing.T) {
 	l.selects("sum(k)", "orders", "40000")
 }
 
-func TestRebuildOfARange(t *testing.T) {
+func TestRebuildOfARange_Long(t *testing.T) {
 	l := newRepairLoad(t)
 	l.table("select id, email from orders", "")
 	l.loadThree()
@@ -315,7 +315,7 @@ pq.write_table(pq.ParquetFile(sys.argv[1]).read().slice(1).replace_schema_metada
 print(0)
 `
 
-func TestParquetFolderIsRepairedAndConverted(t *testing.T) {
+func TestParquetFolderIsRepairedAndConverted_Long(t *testing.T) {
 	l := newRepairLoad(t)
 	folder := filepath.Join(l.dir, "out")
 	configure := func(options string) {

@@ -13,7 +13,7 @@ import (
 
 var truncateEvent = keyedRecord("", `{"op":"t","before":null,"after":null,"source":{}}`)
 
-func TestReplicaAppliesARejectedTruncateInARebuild(t *testing.T) {
+func TestReplicaAppliesARejectedTruncateInARebuild_Long(t *testing.T) {
 	t.Parallel()
 	value := map[string]any{"unwrap": "debezium"}
 	r := layReplica(t, decodingOf(true, value), "", harness.Postgres{})
@@ -34,7 +34,7 @@ func TestReplicaAppliesARejectedTruncateInARebuild(t *testing.T) {
 	r.passesAudit()
 }
 
-func TestReplicaRetriesRowsThatPrecedeTheirParents(t *testing.T) {
+func TestReplicaRetriesRowsThatPrecedeTheirParents_Long(t *testing.T) {
 	t.Parallel()
 	dsn := suite.Database(t)
 	b := lay(t, 1, func(s *harness.Stream) {

@@ -78,7 +78,7 @@ func decodingOf(key bool, value map[string]any) map[string]any {
 	return map[string]any{"key": map[string]any{"format": "json"}, "value": value}
 }
 
-func TestReplicaKeepsUnchangedValuesOfFlattenedEvents(t *testing.T) {
+func TestReplicaKeepsUnchangedValuesOfFlattenedEvents_Long(t *testing.T) {
 	t.Parallel()
 	r := layReplica(t, decodingOf(true, map[string]any{"unwrap": "connect"}), "", harness.Postgres{})
 	const schema = `{"schema":{"type":"struct","fields":[{"type":"int32","field":"id"},{"type":"int32","field":"n"},{"type":"string","field":"bio"},
@@ -134,7 +134,7 @@ func TestReplicaKeepsUnchangedValuesInAvro_Long(t *testing.T) {
 	}
 }
 
-func TestReplicaFailsAuditWhileLatestRecordIsRejected(t *testing.T) {
+func TestReplicaFailsAuditWhileLatestRecordIsRejected_Long(t *testing.T) {
 	t.Parallel()
 	r := layReplica(t, decodingOf(true, map[string]any{"unwrap": "debezium", "columns": map[string]string{"n": "bigint"}}), "", harness.Postgres{})
 	r.load(changeEvent(1, `"n":1,"bio":"old"`), changeEvent(2, `"n":1,"bio":"old"`), changeEvent(3, `"n":1`), changeEvent(4, `"n":1`),

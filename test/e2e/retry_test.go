@@ -15,7 +15,7 @@ import (
 	"github.com/stream-arrow/twgd/test/harness"
 )
 
-func TestApplyRetriesRejectsInTables(t *testing.T) {
+func TestApplyRetriesRejectsInTables_Long(t *testing.T) {
 	t.Parallel()
 	b := layRetype(t, map[string]string{"id": "bigint", "discount": "bigint"})
 	b.node.Start()

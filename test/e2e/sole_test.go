@@ -94,7 +94,7 @@ func solePostgres(t *testing.T, nodes, kills int) {
 	killSoleSink(t, soleSink{sink: harness.ToPostgres("db", dsn), ids: func() []string { return harness.TableIDs(t, dsn, "orders") }}, nodes, kills)
 }
 
-func TestSoleParquetSurvivesAKill(t *testing.T) {
+func TestSoleParquetSurvivesAKill_Long(t *testing.T) {
 	t.Parallel()
 	soleParquet(t, 1, 1)
 }

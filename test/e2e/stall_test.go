@@ -55,7 +55,7 @@ func TestCorruptBrokerLogBlocksTheStream_Long(t *testing.T) {
 	b.stop()
 }
 
-func TestValidateFlagsAGroupWithoutOffsets(t *testing.T) {
+func TestValidateFlagsAGroupWithoutOffsets_Long(t *testing.T) {
 	t.Parallel()
 	b := lay(t, 1, func(s *harness.Stream) { s.Source.Kafka.Start = "committed" })
 	b.Send(harness.Plain(0, 5, 10)...)

@@ -68,9 +68,9 @@ func answers(t *testing.T, n *harness.Node, path string, begin time.Time) time.D
 	return time.Since(begin)
 }
 
-// TestHangupReloadsTheConfiguration: the end of a terminal does not end a node, which reads its
+// TestHangupReloadsTheConfiguration_Long: the end of a terminal does not end a node, which reads its
 // configuration again.
-func TestHangupReloadsTheConfiguration(t *testing.T) {
+func TestHangupReloadsTheConfiguration_Long(t *testing.T) {
 	t.Parallel()
 	b := lay(t, 1, nil)
 	b.node.Start()
@@ -83,8 +83,8 @@ func TestHangupReloadsTheConfiguration(t *testing.T) {
 	b.stop()
 }
 
-// TestHangupEndsADemo: a demo ends as by SIGTERM, with its summary.
-func TestHangupEndsADemo(t *testing.T) {
+// TestHangupEndsADemo_Long: a demo ends as by SIGTERM, with its summary.
+func TestHangupEndsADemo_Long(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

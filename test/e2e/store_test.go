@@ -120,9 +120,9 @@ func TestUnreliableObjectStore_Long(t *testing.T) {
 	}
 }
 
-// TestRawResumesAfterAFullDisk: the disk of a local raw is full for a while. No position moves, the
+// TestRawResumesAfterAFullDisk_Long: the disk of a local raw is full for a while. No position moves, the
 // state says why, and the work goes on by itself.
-func TestRawResumesAfterAFullDisk(t *testing.T) {
+func TestRawResumesAfterAFullDisk_Long(t *testing.T) {
 	t.Parallel()
 	disk := harness.Dir(t)
 	if err := syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=4m"); errors.Is(err, syscall.EPERM) {

@@ -10,9 +10,9 @@ import (
 	"github.com/stream-arrow/twgd/test/harness"
 )
 
-// TestRecreatedTopicGetsANewChain: a topic that is deleted and created again is another topic,
+// TestRecreatedTopicGetsANewChain_Long: a topic that is deleted and created again is another topic,
 // whose records all land, though the first is equal to an old one.
-func TestRecreatedTopicGetsANewChain(t *testing.T) {
+func TestRecreatedTopicGetsANewChain_Long(t *testing.T) {
 	t.Parallel()
 	dsn := suite.Database(t)
 	b := lay(t, 1, func(s *harness.Stream) { s.Sinks = []harness.Sink{harness.ToPostgres("db", dsn)} })
@@ -93,9 +93,9 @@ func (b *bed) resume(to int64) {
 	harness.SameRecords(b, "raw", c.Records, append(acked[:100:100], acked[to:]...))
 }
 
-// TestNewPartitionsAndTopicsAreReadFromTheirStart: partitions and topics that appear later are read
+// TestNewPartitionsAndTopicsAreReadFromTheirStart_Long: partitions and topics that appear later are read
 // from their beginning.
-func TestNewPartitionsAndTopicsAreReadFromTheirStart(t *testing.T) {
+func TestNewPartitionsAndTopicsAreReadFromTheirStart_Long(t *testing.T) {
 	t.Parallel()
 	topic := suite.Topic(t, 3, nil)
 	b := layOn(t, topic, func(s *harness.Stream) {

@@ -139,9 +139,9 @@ func typedRows(t *testing.T, rows int) *column.Batch {
 	return b
 }
 
-// TestTypedParquetByOtherReaders writes decoded values in several row groups. pyarrow and DuckDB have
+// TestTypedParquetByOtherReaders_Long writes decoded values in several row groups. pyarrow and DuckDB have
 // to read what went in, and to find with the statistics what they find without.
-func TestTypedParquetByOtherReaders(t *testing.T) {
+func TestTypedParquetByOtherReaders_Long(t *testing.T) {
 	t.Parallel()
 	values := typedRows(t, 3000)
 	rows := make([]json.RawMessage, values.Rows())

@@ -104,7 +104,7 @@ rows = duckdb.connect().execute(f"select {sys.argv[2]} from read_parquet(?, unio
 print(json.dumps([r[0] for r in rows]))
 `
 
-func TestSchemaRegistry(t *testing.T) {
+func TestSchemaRegistry_Long(t *testing.T) {
 	t.Parallel()
 	registry, err := servers.Registry(t.Context())
 	harness.Must(t, err)

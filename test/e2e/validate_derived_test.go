@@ -14,7 +14,7 @@ import (
 )
 
 // A converted connector has such a query, to skip tombstones.
-func TestValidateComparesDerivedRowsWithTheTable(t *testing.T) {
+func TestValidateComparesDerivedRowsWithTheTable_Long(t *testing.T) {
 	t.Parallel()
 	dsn, dir, topic := suite.Database(t), harness.Dir(t), suite.Topic(t, 1, nil)
 	suite.Producer(t, topic).Send(harness.Record{Value: []byte(`{"id":1,"qty":"many"}`)})

@@ -210,7 +210,7 @@ func TestVersion2WritesTheMetadataOfItsSource_Long(t *testing.T) {
 	}
 }
 
-func TestVersion2KeepsTheColumnsOfExistingSinks(t *testing.T) {
+func TestVersion2KeepsTheColumnsOfExistingSinks_Long(t *testing.T) {
 	t.Parallel()
 	l := newFileLoad(t, 1)
 	l.toParquet("lake", "")

@@ -111,7 +111,7 @@ func (r *sourceRig) expectNoSecrets() {
 	}))
 }
 
-func TestRESTSource(t *testing.T) {
+func TestRESTSource_Long(t *testing.T) {
 	t.Parallel()
 	w := startWebServers(t)
 	harness.Must(t, w.endFaults()) // audit does not retry its request

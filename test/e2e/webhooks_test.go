@@ -110,7 +110,7 @@ func TestWebhooksSignedByTheSendersSDKs_Long(t *testing.T) {
 	}
 }
 
-func TestHTTPSourceReadsXMLWithATokenInTheURL(t *testing.T) {
+func TestHTTPSourceReadsXMLWithATokenInTheURL_Long(t *testing.T) {
 	t.Parallel()
 	const token = "token-in-the-url"
 	address := newListeners(t).addresses[0]

@@ -15,8 +15,8 @@ import (
 //go:embed xml_documents.py
 var xmlDocuments string
 
-// TestXML compares Postgres with what Python's parser reads, and Parquet with the audit's own parser.
-func TestXML(t *testing.T) {
+// TestXML_Long compares Postgres with what Python's parser reads, and Parquet with the audit's own parser.
+func TestXML_Long(t *testing.T) {
 	t.Parallel()
 	var documents []struct {
 		Bytes []byte
