@@ -80,8 +80,8 @@ PURE := /cluster/membership$$|/fsm/members$$|/pipeline/codec/|/pipeline/tables/i
 GOROUTINES = $(sort $(patsubst %/,%,$(dir $(shell grep -rlE --include='*.go' --exclude-dir=deploy --exclude-dir='.?*' '^\s*go [a-z]|\.Go[^A-Za-z]' .))))
 # Test support, and packages whose tests are slow and almost entirely sequential.
 PASSIVE := /test/|/testdata/|/simulation$$|/backup$$|/internal/(avrofile|objstore)$$|/pipeline/(audit|quarantine|rejects|schema)|/sinks/(fileranges|parquet)$$
-# Slow tests that enumerate cases or step a model in a single goroutine. The race detector makes them ten times slower.
-SEQUENTIAL := ^Test(Model|StageModel|EveryInterleaving|EveryFlipIn|HopelessFiles|AliasesThatExplode|Killed\w+TouchesNoOtherTable)
+# Slow tests, including those that enumerate cases or step a model. The race detector makes them up to ten times slower.
+RACE_LATER := ^Test(Model|StageModel|EveryInterleaving|EveryFlipIn|AliasesThatExplode)|$(SLOW_NAME)
 # The slowest packages start first.
 RACE = ./cluster ./cmd/twgd/internal/cli ./sinks/raw ./sinks/iceberg ./sinks/delta $(shell printf '%s\n' $(GOROUTINES) | grep -Ev '$(PURE)|$(PASSIVE)')
 
@@ -142,16 +142,16 @@ long: simulation
 simulation: go
 	$(GOTEST) -timeout 0 -v $(SIMULATION) -seeds $(SEEDS) $(ARGS)
 
-##   race           run the unit tests of packages that start goroutines with the race detector; needs a C compiler
+##   race           run the fast unit tests of packages that start goroutines with the race detector; needs a C compiler
 .PHONY: race
 race: race-build
-	CGO_ENABLED=1 $(UNIT) -race -skip '$(SEQUENTIAL)' $(RACE)
+	CGO_ENABLED=1 $(UNIT) -race -skip '$(RACE_LATER)' $(RACE)
 
 ##   race-extra     the same for test support, slow tests, and packages that start no goroutines
 .PHONY: race-extra
 race-extra: race-build
 	CGO_ENABLED=1 $(UNIT) -race $(shell printf '%s\n' $(filter-out $(RACE),$(ALL)) | grep -Ev '$(PURE)')
-	CGO_ENABLED=1 $(UNIT) -race -run '$(SEQUENTIAL)' $(RACE)
+	CGO_ENABLED=1 $(UNIT) -timeout 60m -race -run '$(RACE_LATER)' $(RACE)
 
 # Fills the build cache for race, without linking or running anything.
 .PHONY: race-build
