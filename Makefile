@@ -24,10 +24,17 @@ CHURN_TIMEOUT ?= $(shell echo $$((600 + 30 * $(STEPS))))s
 CHAOS_TIMEOUT ?= $(shell echo $$((2400 + 5 * $(FAULTS))))s
 SHUTDOWN_TIMEOUT ?= $(shell echo $$((600 + 30 * $(SHUTDOWNS))))s
 STATICCHECK_VERSION := v0.8.2
+GOVULNCHECK_VERSION := v1.10.0
+# The toolchain of releases, which the go command downloads if necessary. Raise it when make vuln reports the standard library.
+RELEASE_TOOLCHAIN := go1.27.3
+VULNDB ?= https://vuln.go.dev
 
 # Like test/servers: what is downloaded or built for the tests is kept between runs.
 CACHE := $(or $(TWGD_CACHE),$(XDG_CACHE_HOME),$(HOME)/.cache)/twgd-test
 STATICCHECK := $(CACHE)/staticcheck-$(STATICCHECK_VERSION)/staticcheck
+# It can only analyze a standard library that is not newer than the toolchain that built it.
+GOVULNCHECK := $(CACHE)/govulncheck-$(GOVULNCHECK_VERSION)-$(RELEASE_TOOLCHAIN)/govulncheck
+AS_RELEASED := GOTOOLCHAIN=$(RELEASE_TOOLCHAIN)
 
 VERSION ?= $(shell cat cmd/twgd/app/VERSION)
 COMMIT ?= $(shell git rev-parse HEAD 2>/dev/null || echo unknown)
@@ -89,7 +96,7 @@ RACE = ./cluster ./cmd/twgd/internal/cli ./sinks/raw ./sinks/iceberg ./sinks/del
 # Suites with deadlines for elections run alone.
 CI := "fmt-check build + tools" "test e2e-libs compat e2e / vet lint race-build" race
 CI_FULL := $(CI) "race-extra long + soak" \
-	"fuzz e2e-long e2e-servers e2e-cluster e2e-shutdown e2e-upgrade takeover spark memory kill churn chaos dist-test kubernetes"
+	"fuzz e2e-long e2e-release e2e-servers e2e-cluster e2e-shutdown e2e-upgrade takeover spark memory kill churn chaos dist-test kubernetes"
 # make -n would run a line that names MAKE, and every target would seem to pass.
 SUBMAKE := $(MAKE)
 # A recorded pass counts only with the same settings.
@@ -170,12 +177,20 @@ vet: go
 lint: $(STATICCHECK)
 	$(STATICCHECK) -tags e2e ./...
 
-# It is built under another name first, so that an interrupted build leaves nothing that looks whole.
+# $(call install,PACKAGE@VERSION,ENVIRONMENT) builds the target under another name first, so that an interrupted build leaves nothing that looks whole.
+install = echo "installing $(1) (once)" && tmp=$$(mktemp -d) && trap 'rm -rf "$$tmp"' EXIT && mkdir -p $(@D) && \
+	GOFLAGS= GOBIN=$$tmp $(2) $(GO) install $(1) && cp $$tmp/$(@F) $@.new && mv $@.new $@
+
 $(STATICCHECK): | go
-	@echo "lint: installing staticcheck $(STATICCHECK_VERSION) (once)"
-	@tmp=$$(mktemp -d) && trap 'rm -rf "$$tmp"' EXIT && mkdir -p $(@D) && \
-		GOFLAGS= GOBIN=$$tmp $(GO) install honnef.co/go/tools/cmd/staticcheck@$(STATICCHECK_VERSION) && \
-		cp $$tmp/staticcheck $@.new && mv $@.new $@
+	@$(call install,honnef.co/go/tools/cmd/staticcheck@$(STATICCHECK_VERSION))
+
+##   vuln           fail if a release would call code with a known vulnerability; VULNDB is the database's URL or folder
+.PHONY: vuln
+vuln: $(GOVULNCHECK)
+	@$(AS_RELEASED) test/tools/vuln.sh "$(GOVULNCHECK)" "$(VULNDB)" $(ARGS)
+
+$(GOVULNCHECK): | go
+	@$(call install,golang.org/x/vuln/cmd/govulncheck@$(GOVULNCHECK_VERSION),$(AS_RELEASED))
 
 ##   fmt-check      list files that are not formatted with gofmt
 .PHONY: fmt-check
@@ -214,6 +229,13 @@ e2e-libs: tools
 e2e-long: E2E_TIMEOUT = 180m
 e2e-long: build tools
 	$(E2E) -parallel $(PARALLEL) -run '^$(LONG_NAME)' -skip '^$(SPARK_NAME)' $(call e2e_packages,^func $(LONG_NAME)) ./test/compat $(ARGS)
+
+##   e2e-release    run compat and e2e against a binary from RELEASE_TOOLCHAIN
+.PHONY: e2e-release
+e2e-release: TWGD_E2E_PROGRAM = $(CURDIR)/bin/release/twgd
+e2e-release: tools
+	$(AS_RELEASED) $(GO) build -ldflags "$(LDFLAGS)" -o "$(TWGD_E2E_PROGRAM)" ./cmd/twgd
+	$(E2E) -parallel $(PARALLEL) -skip '^($(LONG_NAME)|$(SPARK_NAME))' ./test/compat $(E2E_PROGRAM) $(ARGS)
 
 ##   e2e-servers    test the server wrappers and fault proxies that the other tests use
 .PHONY: e2e-servers
@@ -300,17 +322,17 @@ bench-peers: build
 demo: build
 	@bin/twgd demo $(ARGS)
 
-##   dist           build the release binaries, packages, image, chart and checksums in dist/
+##   dist           build the release binaries, packages, image, chart and checksums in dist/, with RELEASE_TOOLCHAIN
 .PHONY: dist
 dist: go
-	$(GO) -C deploy run ./release -root .. -out ../dist $(ARGS)
+	$(AS_RELEASED) $(GO) -C deploy run ./release -root .. -out ../dist $(ARGS)
 
 ##   dist-test      install and test the release artifacts; needs root
 .PHONY: dist-test
 dist-test: tools
-	$(GOTEST) -tags e2e -count=1 -timeout $(E2E_TIMEOUT) ./test/dist
-	$(GO) -C deploy vet -tags e2e ./...
-	cd deploy && $(GOTEST) -tags e2e -count=1 ./...
+	$(AS_RELEASED) $(GOTEST) -tags e2e -count=1 -timeout $(E2E_TIMEOUT) ./test/dist
+	$(AS_RELEASED) $(GO) -C deploy vet -tags e2e ./...
+	cd deploy && $(AS_RELEASED) $(GOTEST) -tags e2e -count=1 ./...
 
 ##   kubernetes     upgrade, scale and repair the chart in real pods under load; needs root
 .PHONY: kubernetes

@@ -21,7 +21,8 @@ func (r *release) environment(p platform) []string {
 
 // binary compiles the program for a platform and packs it with what its reader needs.
 func (r *release) binary(ctx context.Context, p platform) error {
-	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-buildvcs=false", "-o", r.binaryPath(p),
+	// The binary is stripped, so the compiler need not write DWARF. With the Makefile's flags, it also shares its build cache.
+	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-buildvcs=false", "-gcflags=all=-dwarf=false", "-o", r.binaryPath(p),
 		"-ldflags", "-s -w -buildid= -X main.version="+r.version+" -X main.commit="+r.commit, "./cmd/twgd")
 	cmd.Dir = r.root
 	cmd.Env = r.environment(p)
