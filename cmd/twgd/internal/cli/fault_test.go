@@ -77,7 +77,7 @@ func TestPanicStopsOnlyItsStream_Slow(t *testing.T) {
 	if err := <-ended; err == nil || !strings.Contains(err.Error(), "internal error") {
 		t.Errorf("the node ends with %v", err)
 	}
-	if log := l.lines.String(); strings.Count(log, "level=ERROR msg=\"stream stopped because of a bug") != 1 || !strings.Contains(log, "stream=bad") || !strings.Contains(log, ").report(") {
+	if log := l.lines.String(); strings.Count(log, "level=ERROR msg=\"stream stopped because of a bug") != 1 || !strings.Contains(log, "stream=bad") || !strings.Contains(log, "rejectlog.(*Log).Report(") {
 		t.Errorf("the log does not say what happened once, with the stack:\n%s", log)
 	}
 }
