@@ -13,5 +13,8 @@ if [[ $database != *://* ]]; then
 	fi
 	database=file://$(cd "$database" && pwd)
 fi
+
+# govulncheck asks for Go's version with modules turned off, and the go command then ignores GOTOOLCHAIN.
+PATH=$("${GO:-go}" env GOROOT)/bin:$PATH
 echo "vuln: analyzing ./cmd/twgd as $(go env GOVERSION) builds it, with $database"
 exec "$govulncheck" -db "$database" "${@:3}" ./cmd/twgd
