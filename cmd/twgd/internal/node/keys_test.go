@@ -20,7 +20,7 @@ const recordedKeys = "testdata/keys.txt"
 func TestRecordedKeysKeepTheirClasses_Slow(t *testing.T) {
 	t.Parallel()
 	probe := newKeyProbe(t, builtin.Kinds())
-	if problems := probe.undeclared(readRecordedKeys(t, recordedKeys)); len(problems) > 0 { // -update must not record such a key
+	if problems := probe.undeclared(readRecordedKeys(t, recordedKeys), nextRelease(t)); len(problems) > 0 { // -update must not record such a key
 		t.Fatal(strings.Join(problems, "\n"))
 	}
 	probe.compareWith(recordedKeys, probe.keys())
