@@ -8,7 +8,7 @@ if [[ $database != *://* ]]; then
 	if [ -d "$database/data/osv" ]; then database=$database/data/osv; fi
 	# govulncheck takes any folder without advisories for a database that knows no vulnerabilities.
 	if ! compgen -G "$database/GO-*.json" >/dev/null && [ ! -f "$database/index/modules.json" ]; then
-		echo "vuln: $database has no advisories; set VULNDB to a copy of https://vuln.go.dev, or to the folder of the module golang.org/x/vulndb" >&2
+		echo "vuln: $database is not a folder with advisories; set VULNDB to a copy of https://vuln.go.dev, or to the folder of the module golang.org/x/vulndb" >&2
 		exit 1
 	fi
 	database=file://$(cd "$database" && pwd)
