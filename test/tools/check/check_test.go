@@ -150,7 +150,7 @@ func TestChangedDocumentRepeatsOnlyThePackagesThatNameOne_Slow(t *testing.T) {
 	p.check("", "a1 a2 b1 b2", "")
 	p.write("README.md", "new")
 	p.check("", "b1 b2", "")
-	p.write("docs/examples/stream.yaml", "new")
+	p.write(filepath.Join("docs", "examples", "stream.yaml"), "new")
 	p.check("", "b1 b2", "")
 }
 
