@@ -13,7 +13,9 @@ type Plan struct {
 	Steps  []Step `json:"steps"`
 	// Notes lists the rows that do not follow earlier edits, or that precede the stream's start. They are not pending.
 	Notes []string `json:"notes,omitempty"`
-	Hooks `json:"-"`
+	// Findings has what is known to be wrong with the tables, whether or not a step repairs it.
+	Findings []Report `json:"findings,omitempty"`
+	Hooks    `json:"-"`
 }
 
 // Hooks is the work of a plan that belongs to no single step.

@@ -202,7 +202,7 @@ func (k *Sink) describeEffects(s *Step) {
 // addRepairs adds the findings of audits, an interrupted rewrite, and the rewrites that others have asked for.
 func (f *Facts) addRepairs(s *Step, k *Sink) {
 	for _, found := range k.Findings {
-		s.Reasons = appendNew(s.Reasons, fmt.Sprintf("%s (audit of %s)", cmp.Or(symptoms[found.Kind], found.Kind), found.At.UTC().Format("2006-01-02 15:04 UTC")))
+		s.Reasons = appendNew(s.Reasons, fmt.Sprintf("%s (%s)", KindOf(found.Kind).Symptom, found.Origin()))
 	}
 	s.Spans = f.Requested(k)
 	if k.RestartsRewrite() {

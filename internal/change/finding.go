@@ -1,22 +1,45 @@
 package change
 
 import (
-	"reflect"
+	"cmp"
+	"fmt"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
 )
 
-// Finding is what is stored of an audit's finding. It has no keys or values.
+// Finding is what is stored of something that is wrong with a table. It has no keys or values.
 type Finding struct {
 	Kind      string       `json:"kind"`
-	Sink      string       `json:"sink,omitempty"`
-	Topic     string       `json:"topic,omitempty"`
+	Sink      string       `json:"sink,omitempty"`      // empty for raw, and thereby for all sinks
+	Topic     string       `json:"topic,omitempty"`     // empty for all
 	Partition *int32       `json:"partition,omitempty"` // nil for all
 	Span      *record.Span `json:"span,omitempty"`      // likewise
-	Depth     Depth        `json:"depth"`
-	At        time.Time    `json:"at"` // when the audit began
+	Count     int64        `json:"count,omitempty"`     // the rows that are wrong, if they were counted
+
+	// Only a check of at least this depth and reach can disprove the finding.
+	Depth Depth `json:"depth"`
+	Reach Reach `json:"reach,omitempty"`
+	// Manual means that no rewrite repairs the finding in this sink, whatever its kind.
+	Manual bool `json:"manual,omitempty"`
+
+	Detector Detector  `json:"detector,omitempty"`
+	At       time.Time `json:"at"`                // when the last check that has reported it began
+	First    time.Time `json:"first,omitzero"`    // the same for the first one
+	Entry    int64     `json:"entry,omitempty"`   // the number of the log's entry with its last report; 0 if it is not in the log
+	Accepted time.Time `json:"accepted,omitzero"` // zero while it is open
 }
+
+// Detector names the part of twgd that has reported a finding.
+type Detector string
+
+// The detectors. A finding of an earlier release has none, and comes from an audit.
+const (
+	AnAudit      Detector = "audit"
+	AnInspection Detector = "inspection"
+	AnApply      Detector = "apply"
+	TheSource    Detector = "source"
+)
 
 // Depth says how closely an audit has looked. Only one that looks as closely can withdraw a finding.
 type Depth int
@@ -26,33 +49,71 @@ const (
 	Coverage Depth = iota
 	Rows           // also the depth of reading all of raw
 	Values
+	Unprovable // no audit looks that closely
 )
 
-// symptoms has the kinds of findings that a rewrite of the sink corrects.
-var symptoms = map[string]string{
-	"lost": "rows are missing", "rows_missing": "rows are missing", "rows_extra": "there are extra rows",
-	"value": "values differ from raw", "unreadable": "rows are unreadable", "uncounted": "rows are unreadable",
-}
+// Reach says which checks an audit has made beyond the rows that its Depth describes. Each includes those before it.
+type Reach int
 
-// Symptom describes a kind of finding that a rewrite corrects. It returns "" for other kinds.
-func Symptom(kind string) string { return symptoms[kind] }
+// The reaches.
+const (
+	ReachOfNodes  Reach = iota // the checks of a background audit
+	AllRules                   // also those that only `twgd audit` makes, such as for gaps in raw
+	SourceOffsets              // also the comparison of the source's offsets with raw
+	SourceRecords              // also that of its records
+)
+
+// Class returns that of the finding's kind. A doubt is a loss once an audit has counted wrong rows.
+func (f Finding) Class() Class {
+	class := KindOf(f.Kind).Class
+	if class == Doubt && f.Count > 0 {
+		return Loss
+	}
+	return class
+}
 
 // Repairable reports whether a step can correct the finding.
 func (f Finding) Repairable() bool {
 	if f.Sink == "" {
 		return f.Kind == "damage"
 	}
-	return symptoms[f.Kind] != ""
+	return KindOf(f.Kind).Remedy == ByRewrite && !f.Manual
+}
+
+// Concerns reports whether the finding is about a sink, or about all.
+func (f Finding) Concerns(sink string) bool { return f.Sink == "" || f.Sink == sink }
+
+// Subject identifies what a finding is about. Findings with equal subjects repeat each other.
+type Subject struct {
+	Kind, Sink, Topic string
+	Partition         int32       // -1 for all
+	Span              record.Span // zero for all
+}
+
+// Subject returns that of the finding.
+func (f Finding) Subject() Subject {
+	s := Subject{Kind: f.Kind, Sink: f.Sink, Topic: f.Topic, Partition: -1}
+	if f.Partition != nil {
+		s.Partition = *f.Partition
+	}
+	if f.Span != nil {
+		s.Span = *f.Span
+	}
+	return s
 }
 
 func (f Finding) repeats(other Finding) bool {
-	f.At = other.At
-	return reflect.DeepEqual(f, other)
+	return f.Subject() == other.Subject() && f.Depth == other.Depth
+}
+
+// Origin says who has reported the finding last, and when.
+func (f Finding) Origin() string {
+	return fmt.Sprintf("%s of %s", cmp.Or(f.Detector, AnAudit), f.At.UTC().Format("2006-01-02 15:04 UTC"))
 }
 
 // spans returns the offsets of raw that a finding about a sink concerns.
 func (f Finding) spans(raw map[record.Partition]record.Span, k *Sink) Spans {
-	if f.Kind == "unreadable" || f.Kind == "uncounted" {
+	if f.Kind == Unreadable || f.Kind == "uncounted" || f.Kind == Unsound {
 		return f.unreadableSpans(raw, k)
 	}
 	out := Spans{}
@@ -60,11 +121,26 @@ func (f Finding) spans(raw map[record.Partition]record.Span, k *Sink) Spans {
 		if f.Span != nil {
 			span = span.Intersect(*f.Span)
 		}
-		if f.Partition == nil || p.Topic == f.Topic && p.Number == *f.Partition {
+		if (f.Topic == "" || p.Topic == f.Topic) && (f.Partition == nil || p.Number == *f.Partition) {
 			out[p] = record.NewSpanSet(span)
 		}
 	}
 	return out
+}
+
+// Repairs reports whether a rewrite of some offsets of a sink includes all that a finding concerns.
+func (f *Facts) Repairs(k *Sink, rewritten Spans, found Finding) bool {
+	concerned := found.spans(f.Raw, k)
+	for p, span := range f.Raw {
+		needed := concerned[p]
+		if concerned == nil {
+			needed = record.NewSpanSet(span)
+		}
+		if needed.Difference(rewritten[p]).Len() > 0 {
+			return false
+		}
+	}
+	return true
 }
 
 // unreadableSpans is spans for a file that cannot be read, and that may have rows of any partition of its table.
@@ -79,8 +155,26 @@ func (f Finding) unreadableSpans(raw map[record.Partition]record.Span, k *Sink) 
 			}
 		}
 		return out
-	case k.Tables != nil && f.Kind == "unreadable" && f.Topic == "" && (len(k.Damage) > 0 || k.Unfinished):
+	case k.Tables != nil && f.Kind == Unreadable && f.Topic == "" && (len(k.Damage) > 0 || k.Unfinished):
 		return Spans{} // the audit has found missing files, whose tables the inspection or the unfinished repair knows
 	}
 	return nil
 }
+
+// Report describes the open findings of one kind about one table, as the status and the commands show them.
+type Report struct {
+	Class    Class     `json:"class"`
+	Kind     string    `json:"kind"`
+	Sink     string    `json:"sink"`
+	Table    string    `json:"table,omitempty"` // empty if the sink has only one, or if all are concerned
+	Topic    string    `json:"topic,omitempty"` // empty if all are concerned
+	Detector Detector  `json:"detector,omitempty"`
+	Since    time.Time `json:"since,omitzero"` // when it was first found
+	Text     string    `json:"text"`           // the place and the symptom
+	Remedy   string    `json:"remedy"`         // the next step, with its commands in backquotes
+	// Repairable means that `twgd apply` is that step.
+	Repairable bool `json:"repairable,omitempty"`
+}
+
+// String returns the text and the remedy.
+func (r Report) String() string { return r.Text + "; " + r.Remedy }

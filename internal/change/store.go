@@ -180,6 +180,13 @@ func (s Store) Settle(ctx context.Context, sink string, settings Settings, kept 
 	return err
 }
 
+// Findings returns those that are stored for the plans of a sink. A corrupt object has none.
+func (s Store) Findings(ctx context.Context, sink string) ([]Finding, error) {
+	var state State
+	err := s.read(ctx, s.folder(sink)+findingsName, &state)
+	return state.Findings, err
+}
+
 // UpdateFindings removes the outdated findings of a sink, or of raw for "", and adds others. It writes nothing if
 // nothing changes.
 func (s Store) UpdateFindings(ctx context.Context, sink string, outdated func(Finding) bool, add []Finding) error {

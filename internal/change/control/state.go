@@ -12,14 +12,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/change/entries"
 	"github.com/stream-arrow/twgd/internal/change/period"
+	"github.com/stream-arrow/twgd/internal/change/standing"
 	"github.com/stream-arrow/twgd/internal/objstore"
 )
 
@@ -65,14 +64,13 @@ type Store struct {
 
 func (s Store) logFolder() string { return s.Stream + "/_rebuild/control/" }
 
-// entryKey sorts the newest entry first.
-func (s Store) entryKey(number int64) string {
-	return fmt.Sprintf("%s%019d.json", s.logFolder(), math.MaxInt64-number)
-}
+func (s Store) log() entries.Log { return entries.Log{Bucket: s.Bucket, Folder: s.logFolder()} }
+
+func (s Store) entryKey(number int64) string { return s.log().Key(number) }
 
 // Load returns the newest state. A corrupt entry changes nothing of the one before it.
 func (s Store) Load(ctx context.Context) (State, error) {
-	newest, err := s.newest(ctx)
+	newest, err := s.log().Newest(ctx)
 	for number := newest; err == nil && number > 0; number-- {
 		var state State
 		state, err = read[State](ctx, s, s.entryKey(number))
@@ -84,27 +82,10 @@ func (s Store) Load(ctx context.Context) (State, error) {
 	return State{Number: newest}, err
 }
 
-// newest returns the number of the last entry. It skips files of other programs.
-func (s Store) newest(ctx context.Context) (int64, error) {
-	for after := ""; ; {
-		entries, err := s.Bucket.List(ctx, s.logFolder(), after, 1)
-		if err != nil || len(entries) == 0 {
-			return 0, err
-		}
-		after = entries[0].Key
-		inverse, _ := strconv.ParseInt(strings.TrimSuffix(after[len(s.logFolder()):], ".json"), 10, 64)
-		if after == s.entryKey(math.MaxInt64-inverse) {
-			return math.MaxInt64 - inverse, nil
-		}
-	}
-}
-
 // Refresh is Load for a caller that knows an earlier state. If nothing has changed, it takes one read.
 func (s Store) Refresh(ctx context.Context, known State) (State, error) {
-	_, err := s.Bucket.Read(ctx, s.entryKey(known.Number+1))
-	if errors.Is(err, objstore.ErrNotFound) {
-		return known, nil
-	} else if err != nil {
+	grown, err := s.log().Has(ctx, known.Number+1)
+	if !grown || err != nil {
 		return known, err
 	}
 	return s.Load(ctx)
@@ -134,8 +115,9 @@ func (s Store) Update(ctx context.Context, edit func(*State) error) (State, erro
 
 // ReportLate records that a sink may have got outdated rows after an apply, and asks the nodes to rewrite it.
 func (s Store) ReportLate(ctx context.Context, sink string) error {
-	finding := change.Finding{Kind: "value", Sink: sink, Depth: change.Values, At: time.Now().UTC()}
-	if err := change.Store(s).UpdateFindings(ctx, sink, func(change.Finding) bool { return false }, []change.Finding{finding}); err != nil {
+	finding := change.Finding{Kind: "value", Sink: sink, Depth: change.Values, Detector: change.AnApply, At: time.Now().UTC()}
+	log := standing.Store{Bucket: s.Bucket, Stream: s.Stream, Sinks: []string{sink}}
+	if _, err := log.Record(ctx, standing.Check{Found: []change.Finding{finding}}); err != nil {
 		return err
 	}
 	_, err := s.Update(ctx, func(state *State) error {
