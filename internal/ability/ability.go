@@ -15,27 +15,28 @@ import (
 // Sink holds the optional interfaces of a sinks.Sink, by level.
 type Sink struct {
 	// Write
-	Spot          sinks.Spot
-	Tailer        Tailer
-	Expirer       sinks.Expirer
-	Linked        sinks.Linked
-	Inventory     sinks.Inventory
-	PerTopic      sinks.PerTopic
-	Selective     sinks.Selective
-	Typer         sinks.Typer
-	Maintainer    sinks.Maintainer
-	Warner        sinks.Warner
-	AccessChecker sinks.AccessChecker
-	RowChecker    sinks.RowChecker
-	ColumnNamer   sinks.ColumnNamer
-	PartlyProbed  sinks.PartlyProbed
-	IDOmitter     IDOmitter
-	Preflighter   Preflighter
-	Cataloger     Cataloger
-	CommitSharer  CommitSharer
-	Historian     Historian
-	TimeStore     complete.Store
-	TimeCarrier   complete.Carrier
+	Spot            sinks.Spot
+	Tailer          Tailer
+	Expirer         sinks.Expirer
+	Linked          sinks.Linked
+	Inventory       sinks.Inventory
+	PerTopic        sinks.PerTopic
+	Selective       sinks.Selective
+	Typer           sinks.Typer
+	Maintainer      sinks.Maintainer
+	Warner          sinks.Warner
+	AccessChecker   sinks.AccessChecker
+	RowChecker      sinks.RowChecker
+	ColumnNamer     sinks.ColumnNamer
+	PartlyProbed    sinks.PartlyProbed
+	IDOmitter       IDOmitter
+	Preflighter     Preflighter
+	Cataloger       Cataloger
+	CommitSharer    CommitSharer
+	Historian       Historian
+	TimeStore       complete.Store
+	TimeCarrier     complete.Carrier
+	SuspectReporter SuspectReporter
 
 	// Audit
 	RowReader      sinks.RowReader
@@ -99,6 +100,7 @@ func Of(sink any) (can Sink) {
 	can.Historian, _ = sink.(Historian)
 	can.TimeStore, _ = sink.(complete.Store)
 	can.TimeCarrier, _ = sink.(complete.Carrier)
+	can.SuspectReporter, _ = sink.(SuspectReporter)
 	can.RowReader, _ = sink.(sinks.RowReader)
 	can.ParallelReader, _ = sink.(sinks.ParallelReader)
 	can.Divider, _ = sink.(sinks.Divider)

@@ -18,16 +18,22 @@ type Examiner interface {
 
 // Examination is the result of Examine.
 type Examination struct {
-	Damage       []string // as in Condition
-	ForeignRows  int64    // that no stream has written
-	Uncounted    bool     // a table may have more ForeignRows
-	LacksIDs     bool     // a table that other programs may have written has no record ids, so ForeignRows omits rows at covered offsets
-	ForeignFiles int64    // whose rows name no record
-	SkippedFiles int      // that could not be listed, and are left to later audits
-	AddsColumns  bool     // the sink gives each field a column, so a missing one was dropped
+	Damage       []Damage
+	ForeignRows  int64 // that no stream has written
+	Uncounted    bool  // a table may have more ForeignRows
+	LacksIDs     bool  // a table that other programs may have written has no record ids, so ForeignRows omits rows at covered offsets
+	ForeignFiles int64 // whose rows name no record
+	SkippedFiles int   // that could not be listed, and are left to later audits
+	AddsColumns  bool  // the sink gives each field a column, so a missing one was dropped
 
 	// ReadMemory estimates, by topic, the bytes of memory for reading any rows of its table. Topics may be missing.
 	ReadMemory map[string]int64
+}
+
+// Damage is an entry of Condition.Damage, with its table.
+type Damage struct {
+	Topic string // one of the table's topics; empty if the damage may concern any table
+	Text  string
 }
 
 // Examine returns the zero value for a sink that is no Examiner.
@@ -73,4 +79,11 @@ const (
 func SeekerOf(s sinks.Sink) Seeker {
 	seeker, _ := s.(Seeker)
 	return seeker
+}
+
+// SuspectReporter is implemented by a sink whose maintenance reads old files.
+type SuspectReporter interface {
+	// ReportSuspects is called at most once, before the sink is opened. The sink then calls suspect with the name of a table
+	// in which it has met a missing or corrupt file. suspect does not block.
+	ReportSuspects(suspect func(table string))
 }

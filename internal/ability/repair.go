@@ -106,6 +106,9 @@ type Condition struct {
 	Losses  []string // rows that the rebuild would or might discard, and that raw cannot reproduce
 	Refusal string   // why the destination cannot follow, and what to do
 
+	// Uncertain counts the entries of Damage that may have removed no row of raw, such as another program's delete.
+	Uncertain int
+
 	// Replace means that the rows cannot be rewritten in place. The sink must be a Replacer.
 	Replace bool
 	// Covered is the destination's coverage, as far as it is readable. It is needed only with Replace.

@@ -32,6 +32,8 @@ func (v *view) nextTimes(ctx context.Context, c *change) map[string]json.RawMess
 		for key := range times {
 			times[key] = complete.Unknown
 		}
+	} else if c.withdraws {
+		times[own] = complete.Unknown
 	} else if w, err := v.sink.writer(ctx); err == nil && v.exists() {
 		cut := c.heartbeat
 		if cut.Time.IsZero() && v.watcher() != nil {
@@ -67,7 +69,7 @@ func (t *table) version(ctx context.Context, current offsets) (complete.Version,
 	if err != nil || current == nil {
 		return complete.Version{}, err
 	}
-	return complete.Version{Exists: true, Stored: t.seenTime, Coverage: current.coverage(w)}, nil
+	return complete.Version{Exists: true, Stored: complete.Parse(t.seenTime), Withdrawn: t.seenTime == complete.Unknown, Coverage: current.coverage(w)}, nil
 }
 
 // report passes the result of version to the watcher.
@@ -109,3 +111,16 @@ func (t *table) Heartbeat(ctx context.Context, cut complete.Cut) error {
 		return &change{operation: "STREAMING UPDATE", heartbeat: cut}, nil
 	})
 }
+
+// Withdraw implements lakehouse.Table.
+func (t *table) Withdraw(ctx context.Context) error {
+	return t.transact(ctx, func(v *view) (*change, error) {
+		if !v.exists() || v.storedTime().IsZero() {
+			return nil, nil
+		}
+		return &change{operation: "STREAMING UPDATE", withdraws: true}, nil
+	})
+}
+
+// Owner implements lakehouse.Table.
+func (t *table) Owner() string { return t.committedAs }

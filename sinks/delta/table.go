@@ -42,10 +42,10 @@ type table struct {
 	log      txlog.Log
 	restored restoredOffsets
 	asked    round
-	seen     offsets   // of the state of log, also while that is parked; nil if they are unknown
-	seenTime time.Time // through which that state is complete
-	trimmed  int64     // the version at which expired tombstones were last dropped without a checkpoint
-	examined int64     // the version at which maintenance was last started
+	seen     offsets // of the state of log, also while that is parked; nil if they are unknown
+	seenTime string  // the stored time through which that state is complete
+	trimmed  int64   // the version at which expired tombstones were last dropped without a checkpoint
+	examined int64   // the version at which maintenance was last started
 
 	files    fileCache
 	vacuumed time.Time // used only by the maintenance
@@ -167,7 +167,7 @@ func (t *table) see(ctx context.Context) (v *view, err error) {
 		return nil, blocked("%v", err)
 	}
 	t.known.Store(v.description)
-	t.seen, t.seenTime = v.offsets, v.storedTime()
+	t.seen, t.seenTime = v.offsets, v.state.Times[t.sink.shared.TimeKey()]
 	t.report(ctx, v.offsets)
 	return v, nil
 }
@@ -196,6 +196,7 @@ type change struct {
 	remove     []*txlog.Add
 	vectors    *upload      // for this attempt only: files that are added with a new deletion vector
 	heartbeat  complete.Cut // whose time is stored, instead of the one that the sink's watcher has
+	withdraws  bool         // the sink's time is withdrawn
 
 	committed bool // set by transact
 }

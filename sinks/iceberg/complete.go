@@ -34,6 +34,12 @@ func (v *view) storedTime() time.Time {
 	return complete.Parse(v.inheritedTimes()[v.sink.shared.TimeKey()])
 }
 
+// completeness describes the version, given its coverage.
+func (v *view) completeness(coverage complete.Coverage) complete.Version {
+	stored := v.inheritedTimes()[v.sink.shared.TimeKey()]
+	return complete.Version{Exists: true, Stored: complete.Parse(stored), Withdrawn: stored == complete.Unknown, Coverage: coverage}
+}
+
 // nextTimes returns the summary entries for a snapshot that states a coverage.
 func (v *view) nextTimes(stated statement) map[string]string {
 	times := v.inheritedTimes()
@@ -77,7 +83,7 @@ func (v *view) reportIfCheap(ctx context.Context) {
 	}
 	have, err := v.parseCoverage(ctx, key, stored)
 	if err == nil {
-		v.watcher().Saw(v.Name(), complete.Version{Exists: true, Stored: v.storedTime(), Coverage: have.Spans})
+		v.watcher().Saw(v.Name(), v.completeness(have.Spans))
 	}
 }
 
@@ -96,7 +102,7 @@ func (t *table) Completeness(ctx context.Context) (version complete.Version, _ e
 		if err != nil {
 			return version, err
 		}
-		version = complete.Version{Exists: true, Stored: v.storedTime(), Coverage: have.Spans}
+		version = v.completeness(have.Spans)
 	}
 	if watcher := t.watcher(); watcher != nil {
 		watcher.Saw(t.Name(), version)
@@ -106,6 +112,19 @@ func (t *table) Completeness(ctx context.Context) (version complete.Version, _ e
 
 // Heartbeat implements lakehouse.Table.
 func (t *table) Heartbeat(ctx context.Context, cut complete.Cut) error {
+	return t.commitTime(ctx, complete.Format(cut.Time), func(stored time.Time) bool { return cut.Time.After(stored) }, cut.ReachedBy)
+}
+
+// Withdraw implements lakehouse.Table.
+func (t *table) Withdraw(ctx context.Context) error {
+	if err := t.sink.catalog.Connect(ctx); err != nil {
+		return err
+	}
+	return t.commitTime(ctx, complete.Unknown, func(stored time.Time) bool { return !stored.IsZero() }, func(complete.Coverage) bool { return true })
+}
+
+// commitTime commits a snapshot that only stores a text as the time, if the version's time and coverage call for it.
+func (t *table) commitTime(ctx context.Context, text string, replaces func(stored time.Time) bool, fits func(complete.Coverage) bool) error {
 	var u *upload
 	defer func() { u.abandon(ctx) }()
 	err := t.transact(ctx, t.load, func(v *view) (*catalog.Change, error) {
@@ -113,15 +132,15 @@ func (t *table) Heartbeat(ctx context.Context, cut complete.Cut) error {
 			u = &upload{view: v}
 		}
 		u.review(ctx, v)
-		if !cut.Time.After(v.storedTime()) {
+		if !replaces(v.storedTime()) {
 			v.schedule()
 			return nil, nil
 		}
 		stated, err := v.restate(ctx, nil)
-		if err != nil || stated.key == "" || !cut.ReachedBy(stated.Spans) {
+		if err != nil || stated.key == "" || !fits(stated.Spans) {
 			return nil, err
 		}
-		return u.propose(ctx, v, snapshots.Edit{Operation: "append", Summary: map[string]string{t.sink.shared.TimeKey(): complete.Format(cut.Time)}}, stated)
+		return u.propose(ctx, v, snapshots.Edit{Operation: "append", Summary: map[string]string{t.sink.shared.TimeKey(): text}}, stated)
 	})
 	if errors.Is(err, catalog.ErrNotFound) {
 		return nil

@@ -70,10 +70,9 @@ func (s *Sink) unreadable(formatVersion int) bool {
 	return s.known.NoDeleteFiles && s.KeepsLatest() && formatVersion < 3
 }
 
-// Warnings implements sinks.Warner. It names the existing tables that are damaged, or that the service cannot read.
+// Warnings implements sinks.Warner. It names the existing tables that the service cannot read.
 func (s *Sink) Warnings() (out []string) {
 	for _, t := range s.shared.Seen() {
-		out = append(out, t.(*table).damageWarnings()...)
 		if s.unreadable(t.(*table).known().meta.FormatVersion) {
 			out = append(out, fmt.Sprintf("table %s has format version 2, whose delete files %s cannot read; set its property format-version to 3, and rebuild the sink", t.Name(), s.known.Title))
 		}

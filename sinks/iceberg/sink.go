@@ -134,6 +134,7 @@ func (s *Sink) tableOf(topic string) *table {
 		t := newTable(s, name, s.overrides.For(topic))
 		if s.KeepsLatest() {
 			t.deletedKeys = newDeletedKeys(t)
+			t.deletedKeys.owner = t.Name()
 		}
 		return t
 	}).(*table)

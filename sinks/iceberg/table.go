@@ -1,6 +1,7 @@
 package iceberg
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,6 +40,7 @@ type table struct {
 	index       *upsert.Index
 	deletedKeys *table // nil if this table is one
 	ofKeys      bool   // it is, so it has no coverage and no hidden rows
+	owner       string // then the name of the table with the rows
 
 	expiryRefused, deletionRefused refusal
 
@@ -88,6 +90,9 @@ func (t *table) Options() *lakehouse.TableOptions { return t.options }
 
 // Name implements lakehouse.Table.
 func (t *table) Name() string { return t.name.String() }
+
+// Owner implements lakehouse.Table.
+func (t *table) Owner() string { return cmp.Or(t.owner, t.Name()) }
 
 // Failure implements tablesink.Table.
 func (t *table) Failure(doing string, err error) *sinks.Error {

@@ -16,7 +16,7 @@ import (
 // tableUpkeep is guarded by the table's mutex.
 type tableUpkeep struct {
 	examined int64 // the table's sequence number at the last search for small files
-	damaged  bool  // a compaction has met a missing or corrupt file, and none has succeeded since
+
 }
 
 // cleanupContext allows for deleting unused files when the work that made them was cancelled.
@@ -119,30 +119,7 @@ func (t *table) maintain(ctx context.Context, compact bool) error {
 	if errors.Is(failed, snapshots.ErrNotLive) { // another node was faster
 		return err
 	}
-	t.noteCompaction(failed)
 	return errors.Join(err, failed)
-}
-
-// noteCompaction records whether the result of a compaction shows damage. Other errors show nothing.
-func (t *table) noteCompaction(err error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if err == nil || snapshots.Damaged(err) {
-		t.upkeep.damaged = err != nil
-	}
-}
-
-// damageWarnings names the table, and that of its deleted keys, if compaction has found damage in them.
-func (t *table) damageWarnings() (out []string) {
-	for ; t != nil; t = t.deletedKeys {
-		t.mu.Lock()
-		damaged := t.upkeep.damaged
-		t.mu.Unlock()
-		if damaged {
-			out = append(out, "compaction has found a missing or corrupt file in table "+t.Name()+", so queries may fail even if the table is reported as complete; "+tablesink.RepairAdvice)
-		}
-	}
-	return out
 }
 
 // warn logs a problem that does not stop the sink, at a limited rate.

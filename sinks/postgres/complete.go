@@ -46,6 +46,26 @@ func (s *Sink) StoreCompleteness(ctx context.Context, cut complete.Cut) error {
 	})
 }
 
+// WithdrawCompleteness deletes the row of a table in _twg_complete, even if that table was dropped.
+func (s *Sink) WithdrawCompleteness(ctx context.Context, _ []record.Partition) error {
+	if s.badName != nil { // it has never had a table
+		return nil
+	}
+	return s.session(ctx, "withdraw the complete time of "+s.shownName(), func(ss *session) error {
+		target, err := s.locate(ctx, ss)
+		if err != nil {
+			return err
+		}
+		return editOptional(ctx, ss, name{target.schema, completeTable}, func(times string) statement {
+			return sql("DELETE FROM "+times+" WHERE stream = $1 AND sink = $2 AND table_name = $3", s.opts.Stream, s.opts.Sink, target.table)
+		})
+	})
+}
+
+func (m *topicTables) WithdrawCompleteness(ctx context.Context, partitions []record.Partition) error {
+	return m.sink(partitions[0].Topic).WithdrawCompleteness(ctx, partitions)
+}
+
 func (m *topicTables) ReadCompleteness(ctx context.Context, partitions []record.Partition) (complete.Version, error) {
 	return m.root.ReadCompleteness(ctx, partitions)
 }

@@ -9,9 +9,10 @@ import (
 
 // Version describes one version of a table.
 type Version struct {
-	Exists   bool
-	Stored   time.Time // zero if it has no time
-	Coverage Coverage  // nil for a file sink, whose coverage is in raw
+	Exists    bool
+	Stored    time.Time // zero if it has no time
+	Withdrawn bool      // it stores Unknown
+	Coverage  Coverage  // nil for a file sink, whose coverage is in raw
 }
 
 // Store is implemented by a sink that stores through what time its tables are complete. The sink must be open.
@@ -21,6 +22,9 @@ type Store interface {
 	// StoreCompleteness stores the time of a cut without adding rows. It does nothing if the table does not exist. A table
 	// that can be rolled back also ignores the call unless the version that it changes reaches the cut.
 	StoreCompleteness(ctx context.Context, cut Cut) error
+	// WithdrawCompleteness removes the time of the table that has all these partitions, if it shows one. The sink need not
+	// be open, because a damaged table may keep it from opening.
+	WithdrawCompleteness(ctx context.Context, partitions []record.Partition) error
 }
 
 // Carrier is implemented by a Store whose ordinary commits carry the time.

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -29,24 +30,54 @@ func (s *Sink) completeKeys(partitions []record.Partition) (keys []string) {
 func (s *Sink) ReadCompleteness(ctx context.Context, partitions []record.Partition) (complete.Version, error) {
 	v := complete.Version{Exists: true}
 	for _, key := range s.completeKeys(partitions) {
-		const longest = 100
-		body, err := s.options.Bucket.ReadRange(ctx, key, 0, longest)
-		if err != nil && !errors.Is(err, objstore.ErrNotFound) && !errors.Is(err, objstore.ErrArchived) {
-			return v, Classify("read "+key, err)
+		stored, err := s.readTime(ctx, key)
+		if err != nil {
+			return v, err
 		}
-		if stored := complete.Parse(strings.TrimSpace(string(body))); stored.After(v.Stored) {
+		if stored.After(v.Stored) {
 			v.Stored = stored
 		}
 	}
 	return v, nil
 }
 
+// readTime returns the zero time if the object is missing, or has none.
+func (s *Sink) readTime(ctx context.Context, key string) (time.Time, error) {
+	const longest = 100
+	body, err := s.options.Bucket.ReadRange(ctx, key, 0, longest)
+	if err != nil && !errors.Is(err, objstore.ErrNotFound) && !errors.Is(err, objstore.ErrArchived) {
+		return time.Time{}, Classify("read "+key, err)
+	}
+	return complete.Parse(strings.TrimSpace(string(body))), nil
+}
+
+// WithdrawCompleteness implements complete.Store.
+func (s *Sink) WithdrawCompleteness(ctx context.Context, partitions []record.Partition) error {
+	for _, key := range s.completeKeys(partitions) {
+		stored, err := s.readTime(ctx, key)
+		if err == nil && !stored.IsZero() {
+			err = s.writeTime(ctx, key, complete.Unknown)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Sink) writeTime(ctx context.Context, key, text string) error {
+	if err := s.options.Bucket.Replace(ctx, key, []byte(text+"\n")); err != nil {
+		return Classify("write "+key, err)
+	}
+	return nil
+}
+
 // StoreCompleteness implements complete.Store. It creates no folder for a topic without records.
 func (s *Sink) StoreCompleteness(ctx context.Context, cut complete.Cut) error {
 	used := slices.DeleteFunc(slices.Collect(maps.Keys(cut.Needs)), func(p record.Partition) bool { return cut.Needs[p].Empty() })
 	for _, key := range s.completeKeys(used) {
-		if err := s.options.Bucket.Replace(ctx, key, []byte(complete.Format(cut.Time)+"\n")); err != nil {
-			return Classify("write "+key, err)
+		if err := s.writeTime(ctx, key, complete.Format(cut.Time)); err != nil {
+			return err
 		}
 	}
 	return nil

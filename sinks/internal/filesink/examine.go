@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -33,7 +34,7 @@ type listedFile struct {
 func (s *Sink) Examine(ctx context.Context, _ []record.Partition, thorough bool) (found ability.Examination, _ error) {
 	s.listing.Store(nil)
 	l, root, mixed := &listing{files: map[string][]listedFile{}}, s.options.Stream+"/", false
-	var empty []string
+	empty := map[string][]string{} // by topic
 	err := s.each(ctx, root, func(e objstore.Entry) error {
 		if partition, span, ok := s.parseKey(s.by, e.Key); ok {
 			f := listedFile{span: span, size: e.Size}
@@ -42,7 +43,8 @@ func (s *Sink) Examine(ctx context.Context, _ []record.Partition, thorough bool)
 			}
 			l.files[partition] = append(l.files[partition], f)
 			if e.Size == 0 && !strings.HasPrefix(s.options.Suffix, ".ndjson") { // all other formats have a header
-				empty = append(empty, e.Key)
+				topic, _, _, _, _ := record.ParsePath(partition) // parseKey has checked it
+				empty[topic] = append(empty[topic], e.Key)
 			}
 		} else if s.checkKey(e.Key) != nil { // which Files reports
 			mixed = true
@@ -54,8 +56,9 @@ func (s *Sink) Examine(ctx context.Context, _ []record.Partition, thorough bool)
 	if err != nil {
 		return found, err
 	}
-	if len(empty) > 0 {
-		found.Damage = append(found.Damage, fmt.Sprintf("%s no bytes, such as %q", plural.Phrase(len(empty), "file has", "files have"), empty[0]))
+	for _, topic := range slices.Sorted(maps.Keys(empty)) {
+		text := fmt.Sprintf("%s no bytes, such as %q", plural.Phrase(len(empty[topic]), "file has", "files have"), empty[topic][0])
+		found.Damage = append(found.Damage, ability.Damage{Topic: topic, Text: text})
 	}
 	if s.options.ReadOnly && !mixed {
 		s.listing.Store(l)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/table/complete"
+	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
 
 // CarryCompleteness implements complete.Carrier.
@@ -27,6 +28,17 @@ func (f *Front) StoreCompleteness(ctx context.Context, cut complete.Cut) error {
 		return Failure(t, "commit a heartbeat to", t.Heartbeat(ctx, cut))
 	}
 	return nil
+}
+
+// WithdrawCompleteness implements complete.Store with a commit that adds no file.
+func (f *Front) WithdrawCompleteness(ctx context.Context, partitions []record.Partition) error {
+	t := f.shared.tableOf(partitions[0].Topic)
+	return Failure(t, "withdraw the completeness time of", t.Withdraw(ctx))
+}
+
+// ReportSuspects implements ability.SuspectReporter.
+func (f *Front) ReportSuspects(suspect func(table string)) {
+	f.shared.Upkeep.Suspect = func(t tablesink.Table) { suspect(t.(Table).Owner()) }
 }
 
 // TimeKey returns the key under which the sink's tables store through what time they are complete.

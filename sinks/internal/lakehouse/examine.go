@@ -39,11 +39,11 @@ func (f *Front) Examine(ctx context.Context, partitions []record.Partition, thor
 		ofTable, err := r.examineFiles(ctx, thorough)
 		return ofTable, Failure(r.table, "examine", err)
 	}, func(r *repair, ofTable ability.Examination) error {
-		for _, text := range ofTable.Damage {
+		for _, d := range ofTable.Damage {
 			if len(repairs) > 1 {
-				text = "table " + r.table.Name() + ": " + text
+				d.Text = "table " + r.table.Name() + ": " + d.Text
 			}
-			found.Damage = append(found.Damage, text)
+			found.Damage = append(found.Damage, d)
 		}
 		found.ForeignRows += ofTable.ForeignRows
 		found.Uncounted = found.Uncounted || ofTable.Uncounted
@@ -77,7 +77,9 @@ func (r *repair) examineFiles(ctx context.Context, thorough bool) (found ability
 	if err := r.findUnlisted(ctx); err != nil {
 		return found, err
 	}
-	found.Damage = r.damage()
+	for _, text := range r.damage() {
+		found.Damage = append(found.Damage, ability.Damage{Topic: r.partitions[0].Topic, Text: text})
+	}
 	if len(found.Damage) > 0 {
 		found.Uncounted = true
 		return found, nil

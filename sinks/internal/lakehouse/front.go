@@ -78,7 +78,9 @@ func (f *Front) RewriteAgain() bool { return f.KeepsLatest() && f.shared.Keeper.
 func (f *Front) Maintain(ctx context.Context) error {
 	return f.shared.Upkeep.Now(ctx, func() (err error) {
 		for _, t := range f.shared.Seen() {
-			err = errors.Join(err, t.Maintain(ctx))
+			failure := t.Maintain(ctx)
+			f.shared.Upkeep.Failed(t, failure)
+			err = errors.Join(err, failure)
 		}
 		return err
 	})

@@ -255,6 +255,9 @@ func (r *repair) describe(ctx context.Context, c *ability.Condition, prefix stri
 	r.describeMask(c, losses)
 	add(&c.Losses, losses...)
 	add(&c.Damage, r.damage()...)
+	if r.foreignDelete != "" {
+		c.Uncertain++
+	}
 	if c.Replace {
 		add(&c.Changes, slices.Concat(r.layout.required, r.layout.optional)...)
 		for _, p := range r.partitions {

@@ -16,6 +16,8 @@ import (
 type Table interface {
 	tablesink.Table
 	Name() string
+	// Owner is Name, except that a table of deleted keys returns the name of the table with the rows.
+	Owner() string
 	Options() *TableOptions
 	// LastSeen describes the latest version that was read, without a request. It returns nil if there is none.
 	LastSeen() *Description
@@ -28,6 +30,8 @@ type Table interface {
 	// Completeness implements complete.Store.ReadCompleteness, and Heartbeat its StoreCompleteness.
 	Completeness(context.Context) (complete.Version, error)
 	Heartbeat(context.Context, complete.Cut) error
+	// Withdraw implements complete.Store.WithdrawCompleteness.
+	Withdraw(context.Context) error
 	// Current reads the current version. It returns nil if the table does not exist.
 	Current(context.Context) (Version, error)
 	// TryFit is a tablesink.TryFit for the version last seen, or else for the table that the sink would create.

@@ -21,12 +21,12 @@ const (
 	smallMerge = 2 << 20
 )
 
-// RepairAdvice is the remedy for a table in which maintenance has met a damaged file.
-const RepairAdvice = "run `twgd audit --values`, and then `twgd apply` to repair the table from raw"
-
 // Upkeep maintains the tables of a sink in the background, a few at a time, so that it delays no receipt. It is safe
 // for concurrent use.
 type Upkeep struct {
+	// Suspect is told of a table whose maintenance has failed, perhaps because it is damaged. It may be nil, and is set before any work.
+	Suspect func(Table)
+
 	deps    *sinks.Deps
 	format  string // of the tables, for messages
 	ctx     context.Context
@@ -75,12 +75,9 @@ func (u *Upkeep) Start(t Table, work func(context.Context) error) bool {
 		u.slots <- struct{}{}
 		err := work(u.ctx)
 		<-u.slots
-		switch {
-		case err == nil || u.ctx.Err() != nil:
-		case errors.Is(err, objstore.ErrNotFound):
-			u.Warn(t, u.format+" table maintenance failed, because a file is missing; "+RepairAdvice, err)
-		default:
+		if err != nil && u.ctx.Err() == nil {
 			u.Warn(t, u.format+" table maintenance failed; retrying after a later commit", err)
+			u.Failed(t, err)
 		}
 		u.mu.Lock()
 		defer u.mu.Unlock()
@@ -89,6 +86,13 @@ func (u *Upkeep) Start(t Table, work func(context.Context) error) bool {
 		}
 	})
 	return true
+}
+
+// Failed raises a suspicion if maintenance has met a missing or corrupt file.
+func (u *Upkeep) Failed(t Table, err error) {
+	if u.Suspect != nil && err != nil && (errors.Is(err, objstore.ErrNotFound) || t.Failure("maintain", err).Kind == sinks.Blocked) {
+		u.Suspect(t)
+	}
 }
 
 // Started reports whether work on a table is waiting or running.
