@@ -54,10 +54,11 @@ func (s *Config) openOrEmpty(ctx context.Context) (*RawReader, error) {
 func (s *Config) forApply() *apply.Config {
 	out := &apply.Config{Name: s.Name, Label: s.DisplayName(), Sole: s.Sole(), Shared: s.Raw.Shared || !s.rawIsLocal(),
 		Retains: s.Raw.Retains(), Strict: s.Rollback == rollbackWait, Source: s.Source.Options, Decode: &s.Decode, Window: int64(s.Recovery.Window), Parts: parts{s}}
+	out.MarksGaps = s.whyNoTimes() == ""
 	out.Keys = s.settingKeys()
 	out.RetainsFor = time.Duration(cmp.Or(s.Raw.Retain, s.Raw.RetainAtMost))
 	for _, c := range s.Sinks {
-		out.Sinks = append(out.Sinks, apply.SinkConfig{Name: c.Name, Kind: c.Kind, Place: c.place(), Options: c.Options, Replaced: s.replacedLists(&c),
+		out.Sinks = append(out.Sinks, apply.SinkConfig{Name: c.Name, Label: c.DisplayName(), Kind: c.Kind, Place: c.place(), Options: c.Options, Replaced: s.replacedLists(&c),
 			Queue: int64(c.Queue), MaxRecord: int64(c.MaxRecord), ExpectRowsFor: time.Duration(c.ExpectRowsFor)})
 	}
 	return out

@@ -13,7 +13,9 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/process/retry"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/internal/apply"
 	"github.com/stream-arrow/twgd/pipeline/internal/completeness"
+	"github.com/stream-arrow/twgd/pipeline/internal/findings"
 	"github.com/stream-arrow/twgd/pipeline/internal/gaps"
 	"github.com/stream-arrow/twgd/pipeline/internal/pause"
 	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
@@ -21,7 +23,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 )
 
-// WaitRequest names the tables that AwaitComplete waits for.
+// WaitRequest names the tables that Await waits for.
 type WaitRequest struct {
 	Sink    string // its id
 	Topic   string // empty for all topics
@@ -30,30 +32,46 @@ type WaitRequest struct {
 	Deadline time.Time
 }
 
-// waitInterval is the pause between the rounds of AwaitComplete. It gives the metadata of a new partition time to spread.
-const waitInterval = 3 * time.Second
+// waitInterval is the pause between the rounds of Await.
+const waitInterval = completeness.ShortestInterval
 
-// AwaitComplete waits until the tables of a sink are complete through a time, or until the deadline. It returns what
-// it knows then, and passes each earlier result to report. It needs no running node if the tables are complete.
-func (s *RawReader) AwaitComplete(ctx context.Context, q WaitRequest, report func(Completeness)) (_ Completeness, err error) {
+// Review has the open findings and rejects of the tables that were waited for.
+type Review = findings.Review
+
+// WaitResult is the result of Await.
+type WaitResult struct {
+	Completeness
+	Review
+}
+
+// AwaitComplete is Await without the review.
+func (s *RawReader) AwaitComplete(ctx context.Context, q WaitRequest, report func(Completeness)) (Completeness, error) {
+	result, err := s.Await(ctx, q, report)
+	return result.Completeness, err
+}
+
+// Await waits until the tables of a sink are complete through a time, or until the deadline. It returns what it knows
+// then, and passes each earlier result to report. It inspects the tables before it calls them complete. It needs no
+// running node if they are, and no write access, although it tries to store the damage that it finds.
+func (s *RawReader) Await(ctx context.Context, q WaitRequest, report func(Completeness)) (_ WaitResult, err error) {
 	i := slices.Index(s.Config.SinkNames(), q.Sink)
 	if i < 0 {
-		return Completeness{}, fmt.Errorf("stream %s has no sink %s", s.Config.Name, q.Sink)
+		return WaitResult{}, fmt.Errorf("stream %s has no sink %s", s.Config.Name, q.Sink)
 	}
 	if why := s.Config.whyNoTime(&s.Config.Sinks[i]); why != "" {
-		return Completeness{HeldBy: why, Unsupported: true}, nil
+		return WaitResult{Completeness: Completeness{HeldBy: why, Unsupported: true}}, nil
 	}
 	sink, err := s.NewSink(ctx, i)
 	if err != nil {
-		return Completeness{}, fmt.Errorf("sink %s: %w", q.Sink, err)
+		return WaitResult{}, fmt.Errorf("sink %s: %w", q.Sink, err)
 	}
 	defer func() { err = errors.Join(err, sink.Close()) }()
-	w := s.newWaiter(q, sink)
+	w := s.newWaiter(q, i, sink)
 	defer w.tracker.Close()
 	if early := time.Until(q.Through); early > 0 {
-		notYet := Completeness{HeldBy: "that time has not come yet"}
+		notYet := WaitResult{Completeness: Completeness{HeldBy: "that time has not come yet"}}
 		if early > waitInterval {
-			report(notYet)
+			report(notYet.Completeness)
 		}
 		if q.Through.After(q.Deadline.Add(waitInterval)) {
 			return notYet, retry.Sleep(ctx, time.Until(q.Deadline))
@@ -63,13 +81,17 @@ func (s *RawReader) AwaitComplete(ctx context.Context, q WaitRequest, report fun
 		}
 	}
 	for round := 1; ; round++ {
-		result := w.check(ctx)
+		result := WaitResult{Completeness: w.check(ctx)}
+		result.Findings = w.describeFindings()
+		if !result.Through.Before(q.Through) {
+			result = w.review(ctx, result.Completeness)
+		}
 		const confirmingRound = 2 // a source may vouch for its position only in the next round
 		if !result.Through.Before(q.Through) || round >= confirmingRound && !time.Now().Before(q.Deadline) {
 			return result, nil
 		}
 		if round >= confirmingRound {
-			report(result)
+			report(result.Completeness)
 		}
 		if err := retry.Sleep(ctx, waitInterval); err != nil {
 			return result, err
@@ -77,7 +99,7 @@ func (s *RawReader) AwaitComplete(ctx context.Context, q WaitRequest, report fun
 	}
 }
 
-// waiter is the state of AwaitComplete.
+// waiter is the state of Await.
 type waiter struct {
 	WaitRequest
 	raw     *RawReader
@@ -85,17 +107,22 @@ type waiter struct {
 	tables  *completeness.Sink
 	tracker *completeness.Tracker
 	opened  bool
-	damaged bool // according to the last audit
+
+	index       int // of the sink
+	names       findings.Names
+	stored      findings.List // as of the last round
+	unstored    findings.List // that the last inspection has found, and could not store
+	inspectedAt time.Time
 }
 
-func (s *RawReader) newWaiter(q WaitRequest, sink sinks.Sink) *waiter {
-	w := &waiter{WaitRequest: q, raw: s, sink: sink}
+func (s *RawReader) newWaiter(q WaitRequest, i int, sink sinks.Sink) *waiter {
+	w := &waiter{WaitRequest: q, raw: s, sink: sink, index: i, names: s.Config.namesOf(i, sink)}
 	selected := func(topic string) bool { return q.Topic == "" || topic == q.Topic }
 	w.tables = completeness.NewSink(completeness.SinkOptions{
 		Name: q.Sink, Store: ability.Of(sink).TimeStore, Ranges: s.Config.ranges(s.Bucket, s.Raw, sink, q.Sink), TableOf: tableNames(sink),
 		Keeps:       func(func(string) string) func(string) bool { return selected },
 		Unavailable: func() string { return "" },
-		Damaged:     func() bool { return w.damaged },
+		Findings:    w.describeFindings,
 	}, nil)
 	opt := s.Config.trackerOptions(s.Bucket, s.Raw, "twgd-wait")
 	opt.Sinks, opt.Awaited, opt.Log = []*completeness.Sink{w.tables}, q.Through, slog.Default()
@@ -106,6 +133,12 @@ func (s *RawReader) newWaiter(q WaitRequest, sink sinks.Sink) *waiter {
 
 // check does one round.
 func (w *waiter) check(ctx context.Context) Completeness {
+	if err := w.loadFindings(ctx); err != nil {
+		return Completeness{HeldBy: "raw cannot be read: " + objstore.Describe(err)}
+	}
+	if damage := (&Review{Findings: w.describeFindings()}).Damage(); damage != nil {
+		return Completeness{HeldBy: damage.String()}
+	}
 	if held := w.prepare(ctx); held != "" {
 		return Completeness{HeldBy: held}
 	}
@@ -155,12 +188,65 @@ func (w *waiter) prepare(ctx context.Context) string {
 	if slices.Contains(unfinished, w.Sink) {
 		return "an apply or a rebuild has not finished"
 	}
-	verdict, err := verdicts.Last(ctx, w.raw.Bucket, w.raw.Config.Name, w.Sink)
-	if err != nil {
-		return "raw cannot be read: " + objstore.Describe(err)
-	}
-	w.damaged = verdict.Damaged()
 	return ""
+}
+
+// reinspectAfter is how long damage that could not be stored is believed.
+const reinspectAfter = time.Minute
+
+func (w *waiter) loadFindings(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	if time.Since(w.inspectedAt) >= reinspectAfter {
+		w.unstored = nil
+	}
+	known, err := w.raw.Config.forApply().Standing(ctx, w.raw.Bucket)
+	if err != nil {
+		return err
+	}
+	verdict, err := verdicts.Last(ctx, w.raw.Bucket, w.raw.Config.Name, w.Sink)
+	w.stored = known.OfSink(w.Sink, verdict)
+	return err
+}
+
+// describeFindings returns those of the tables that are waited for.
+func (w *waiter) describeFindings() []Finding {
+	return slices.Concat(w.stored, w.unstored).OfTable(w.Topic, w.names.TableOf).Describe(w.names)
+}
+
+// review inspects tables whose offsets are complete. Damage withdraws their time.
+func (w *waiter) review(ctx context.Context, c Completeness) WaitResult {
+	review, d := w.raw.review(ctx, w.index, w.Topic, w.names.TableOf)
+	w.inspectedAt, w.unstored = time.Now(), d.Found
+	if len(d.Found) > 0 && w.raw.publish(ctx, d.Found) == nil && w.loadFindings(ctx) == nil {
+		w.unstored = nil // a repair or an acceptance now ends them
+	}
+	review.Findings = w.describeFindings()
+	if damage := review.Damage(); damage != nil {
+		c = Completeness{HeldBy: damage.String()}
+	}
+	return WaitResult{c, review}
+}
+
+// review inspects the table of a topic in sink i, or all tables for the empty topic, and counts their open rejects. The
+// caller adds the findings.
+func (s *RawReader) review(ctx context.Context, i int, topic string, tableOf func(topic string) string) (review Review, _ apply.Detection) {
+	d := s.inspect(ctx, i, func(other string) bool { return topic == "" || tableOf(other) == tableOf(topic) })
+	for _, why := range d.Unchecked {
+		review.NotChecked = append(review.NotChecked, "whether rows or files are missing: "+why)
+	}
+	rejects, err := s.Rejects(ctx, s.Config.Sinks[i].Name)
+	if err != nil {
+		review.NotChecked = append(review.NotChecked, "whether records were rejected: "+objstore.Describe(err))
+		return review, d
+	}
+	review.Rejected = new(int64)
+	for p, ofPartition := range rejects {
+		if topic == "" || p.Topic == topic {
+			*review.Rejected += ofPartition.Open().Len()
+		}
+	}
+	return review, d
 }
 
 // AcceptedGap is a loss that no longer holds back the time through which tables are complete.

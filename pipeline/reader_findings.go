@@ -2,72 +2,175 @@ package pipeline
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/change/standing"
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/audit"
+	"github.com/stream-arrow/twgd/pipeline/internal/apply"
+	"github.com/stream-arrow/twgd/pipeline/internal/findings"
+	"github.com/stream-arrow/twgd/pipeline/internal/pause"
+	"github.com/stream-arrow/twgd/sinks"
 )
 
-// mostFindings limits what is stored about one sink. Beyond it, the whole sink is rewritten.
-const mostFindings = 1000
+// This file lets commands store and accept findings, and withdraw the times of damaged tables.
 
-// StoreFindings stores what `twgd apply` can repair, and withdraws the earlier findings that an audit has disproved.
+// Finding describes something that is known to be wrong with a table. Its class is damage, loss or doubt.
+type Finding = change.Report
+
+func (s *RawReader) findingLog() standing.Store { return s.Config.forApply().Findings(s.Bucket) }
+
+// namesOf returns what reports call sink i and its tables.
+func (s *Config) namesOf(i int, sink sinks.Sink) findings.Names {
+	return findings.Names{Stream: s.DisplayName(), Sink: s.Sinks[i].DisplayName(), TableOf: tableNames(sink)}
+}
+
+// StoreFindings stores the findings of an audit that began at a time, and ends the earlier ones that it has disproved.
+// Verify does that itself, and needs no clock to tell which are earlier.
 func (s *RawReader) StoreFindings(ctx context.Context, o *audit.Options, r *audit.Report, began time.Time) error {
-	if s.Config.Sole() { // there is nothing to repair from
+	before, err := s.findingLog().Load(ctx)
+	if err != nil {
+		return err
+	}
+	before.Findings = slices.DeleteFunc(before.Findings, func(f change.Finding) bool { return f.At.After(began) })
+	a := findings.Audit{Options: o, Report: r, Began: began}
+	_, err = s.findingLog().Record(ctx, a.Check(before))
+	return errors.Join(err, s.storeRawDamage(ctx, a))
+}
+
+// storeRawDamage stores the corrupt parts of raw, which `twgd apply` refills from the source. They concern no table.
+func (s *RawReader) storeRawDamage(ctx context.Context, a findings.Audit) error {
+	if s.Config.Sole() {
 		return nil
 	}
-	for _, sink := range append(s.Config.SinkNames(), "") {
-		depth := depthOf(o, sink)
-		var found []change.Finding
-		for _, f := range r.Findings {
-			stored := change.Finding{Kind: f.Kind, Sink: f.Sink, Topic: f.Topic, Partition: f.Partition, Span: f.Span, Depth: depth, At: began.UTC()}
-			if probed := f.Offset != nil && depth == change.Coverage; probed || f.Count > 1 || o.Sample != (audit.Sample{}) { // the span is only that of one difference
-				stored.Span = nil
-			}
-			if f.Sink == sink && stored.Repairable() && (sink == "" || f.Remedy != "") {
-				found = append(found, stored)
-			}
-		}
-		if len(found) > mostFindings {
-			kind := found[0].Kind
-			if kind == "unreadable" { // without a topic, it would stand only for the files that a plan finds missing
-				kind = "uncounted"
-			}
-			found = []change.Finding{{Kind: kind, Sink: sink, Depth: depth, At: began.UTC()}}
-		}
-		proved := sawAll(o, r, sink) && !slices.Contains(o.SkipSinks, sink) && (sink == "" || r.Verdict != audit.Damaged) &&
-			!slices.ContainsFunc(slices.Concat(r.Unchecked, r.Findings), func(f audit.Finding) bool {
-				return (f.Sink == sink || f.Sink == "") && (f.Kind == "sink" || f.Kind == "values" || f.Kind == "archived")
-			})
-		// Of the offsets before Since, an audit compares only those in which values have differed.
-		outdated := func(f change.Finding) bool {
-			return proved && f.Depth <= depth && (o.Since.IsZero() || f.Depth == change.Values)
-		}
-		if err := s.Config.forApply().Changes(s.Bucket).UpdateFindings(ctx, sink, outdated, found); err != nil {
-			return err
+	var found []change.Finding
+	for _, f := range a.Report.Findings {
+		if stored, _ := a.Stored(f); stored.Sink == "" && stored.Repairable() {
+			found = append(found, stored)
 		}
 	}
-	return nil
+	const most = 1000 // beyond which all of raw is checked
+	if len(found) > most {
+		found = []change.Finding{{Kind: found[0].Kind, Depth: found[0].Depth, At: found[0].At}}
+	}
+	return s.Config.forApply().Changes(s.Bucket).UpdateFindings(ctx, "", a.Disproves, found)
 }
 
-// sawAll reports whether an audit, with its checkpoint, has left out no offset of a sink, or of raw for "".
-func sawAll(o *audit.Options, r *audit.Report, sink string) bool {
-	if o.Incremental {
-		return slices.ContainsFunc(r.Sinks, func(v audit.SinkVerdict) bool {
-			return v.Name == sink && (v.Verified == v.Offsets || v.Compared == v.Offsets)
-		})
+// inspect looks for damage in the tables of some topics of sink i. If rows may be missing, it counts them.
+func (s *RawReader) inspect(ctx context.Context, i int, selected func(topic string) bool) apply.Detection {
+	d, err := s.forApply().Detect(ctx, s.Config.Sinks[i].Name, selected)
+	if err != nil {
+		return apply.Detection{Unchecked: []string{apply.ReasonOf(err)}}
 	}
-	return o.Sample == audit.Sample{} && o.Since.IsZero()
+	if d.Suspect {
+		counted, err := s.countRows(ctx, i)
+		d.Found = append(d.Found, counted...)
+		if err != nil {
+			d.Unchecked = append(d.Unchecked, "rows may be missing, and could not be counted: "+objstore.Describe(err))
+		}
+	}
+	return d
 }
 
-// depthOf returns how closely an audit looks at a sink, or at raw for "".
-func depthOf(o *audit.Options, sink string) change.Depth {
-	switch {
-	case o.Values && sink != "":
-		return change.Values
-	case o.Values, o.Rows, o.Full && sink == "":
-		return change.Rows
+// countRows returns the findings of an audit that counts the rows of sink i.
+func (s *RawReader) countRows(ctx context.Context, i int) ([]change.Finding, error) {
+	o := s.Config.countingRows(i)
+	o.Confirm, o.HideValues = true, true
+	began := time.Now()
+	report, err := s.Audit(ctx, o)
+	if err == nil && len(report.Unchecked) > 0 {
+		err = errors.New(report.Unchecked[0].Text)
 	}
-	return change.Coverage
+	return findings.Audit{Options: &o, Report: &report, Began: began}.Check(standing.State{}).Found, err
+}
+
+// countingRows returns the options of an audit that finds the missing rows of sink i.
+func (s *Config) countingRows(i int) audit.Options {
+	return audit.Options{Rows: true, Values: sinks.KeepsLatest(s.Sinks[i].Options), SkipSource: !s.Sole(), SkipSinks: slices.Delete(s.SinkNames(), i, i+1)}
+}
+
+// publish stores what a command has found, and withdraws the times of the damaged tables.
+func (s *RawReader) publish(ctx context.Context, found []change.Finding) error {
+	if len(found) == 0 {
+		return nil
+	}
+	state, err := s.findingLog().Record(ctx, standing.Check{Found: found})
+	if err != nil {
+		return err
+	}
+	return s.withdrawTimes(ctx, state.Open())
+}
+
+// withdrawTimes withdraws the stored times of the damaged tables, for a command. A running node does so too.
+func (s *RawReader) withdrawTimes(ctx context.Context, open findings.List) (failures error) {
+	for i := range s.Config.Sinks {
+		c := &s.Config.Sinks[i]
+		damage := slices.DeleteFunc(slices.Clone(open), func(f change.Finding) bool { return f.Class() != change.Damage || !f.Concerns(c.Name) })
+		if len(damage) == 0 || s.Config.whyNoTime(c) != "" {
+			continue
+		}
+		if err := s.withdrawTimesOf(ctx, c, damage); err != nil {
+			failures = errors.Join(failures, fmt.Errorf("sink %s: %w", c.DisplayName(), err))
+		}
+	}
+	return failures
+}
+
+func (s *RawReader) withdrawTimesOf(ctx context.Context, c *SinkConfig, damage findings.List) (err error) {
+	paused, err := pause.List(ctx, s.Bucket, s.Config.Name)
+	if _, isPaused := paused[c.Name]; isPaused {
+		err = errors.New("it is paused")
+	}
+	if err != nil {
+		return err
+	}
+	partitions, err := s.Raw.Partitions(ctx)
+	if err != nil {
+		return err
+	}
+	sink, err := s.Config.newSink(ctx, s.Bucket, c, sinks.Deps{})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, sink.Close()) }()
+	tableOf, store := tableNames(sink), ability.Of(sink).TimeStore
+	tables := map[string][]record.Partition{}
+	for _, p := range partitions {
+		tables[tableOf(p.Topic)] = append(tables[tableOf(p.Topic)], p)
+	}
+	for _, table := range tables {
+		if store != nil && len(damage.OfTable(table[0].Topic, tableOf)) > 0 {
+			err = errors.Join(err, store.WithdrawCompleteness(ctx, table))
+		}
+	}
+	return err
+}
+
+// AcceptFindings accepts the open findings of a kind, and returns them. topic is empty for all. It refuses to accept what
+// `twgd apply` can repair.
+func (s *RawReader) AcceptFindings(ctx context.Context, kind, topic string) (accepted []Finding, _ error) {
+	selected := func(f change.Finding) bool { return f.Kind == kind && (topic == "" || f.Topic == topic) }
+	state, err := s.findingLog().Load(ctx)
+	if err != nil {
+		return nil, err
+	}
+	open := slices.DeleteFunc(state.Open(), func(f change.Finding) bool { return !selected(f) })
+	if _, known := change.Kinds[kind]; !known && len(open) == 0 {
+		return nil, &RequestError{Text: fmt.Sprintf("no finding has the kind %q; `twgd plan` prints the command for each open one", kind)}
+	}
+	if len(open) > 0 && !slices.ContainsFunc(open, func(f change.Finding) bool { return !f.Repairable() }) {
+		return nil, &RequestError{Text: "findings of the kind " + kind + " are repaired from raw, and need no acceptance; run `twgd apply -c FILE`"}
+	}
+	stored, err := s.findingLog().Accept(ctx, func(f change.Finding) bool { return selected(f) && !f.Repairable() })
+	for _, c := range s.Config.Sinks {
+		own := slices.DeleteFunc(slices.Clone(stored), func(f change.Finding) bool { return !f.Concerns(c.Name) })
+		accepted = append(accepted, findings.List(own).Describe(findings.Names{Stream: s.Config.DisplayName(), Sink: c.DisplayName(), TableOf: oneTable})...)
+	}
+	return accepted, err
 }

@@ -2,57 +2,120 @@ package pipeline
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/change/standing"
 	"github.com/stream-arrow/twgd/internal/text/termtext"
 	"github.com/stream-arrow/twgd/pipeline/audit"
+	"github.com/stream-arrow/twgd/pipeline/internal/findings"
+	"github.com/stream-arrow/twgd/pipeline/internal/gaps"
 	"github.com/stream-arrow/twgd/pipeline/internal/verdicts"
 )
 
-// Verify is the audit of `twgd audit` and of nodes. Unlike Audit, it confirms its findings, and stores them for Plan.
-// Without a budget, it is that of the command, and also stores its verdicts for the status.
+// Verify is the audit of `twgd audit` and of nodes. Unlike Audit, it confirms its findings, stores them, and repeats the
+// earlier ones that it has not disproved. Without a budget, it is that of the command, which also withdraws the times of
+// damaged tables and stores its verdicts for the status.
 func (s *RawReader) Verify(ctx context.Context, o audit.Options) (audit.Report, error) {
+	v, err := s.verify(ctx, o)
+	return v.Report, err
+}
+
+// verification is the result of verify.
+type verification struct {
+	audit.Report
+	unstored []change.Finding
+}
+
+func (s *RawReader) verify(ctx context.Context, o audit.Options) (v verification, err error) {
 	o.Confirm, o.Values = true, o.Values || o.Incremental || !o.Since.IsZero()
 	if o.Budget > 0 {
 		o.HideValues, o.Rules.AcceptGaps = true, true
 	}
-	began := time.Now()
-	report, err := s.Audit(ctx, o)
+	a := findings.Audit{Options: &o, Report: &v.Report, Began: time.Now()}
+	before, unread := s.findingLog().Load(ctx)
+	v.Report, err = s.Audit(ctx, o)
 	if err != nil {
-		return report, err
+		return v, err
 	}
-	if err := s.StoreFindings(ctx, &o, &report, began); err != nil {
-		report.Notes = append(report.Notes, "the findings were not stored, so `twgd apply` does not know them; audit again with write access to raw: "+termtext.Line(err.Error()))
+	note := func(text string, err error) {
+		if err != nil {
+			v.Notes = append(v.Notes, text+": "+termtext.Line(err.Error()))
+		}
+	}
+	check := a.Check(before)
+	check.Found = append(check.Found, s.inspectUnusable(ctx, &v.Report)...)
+	after, failure := s.findingLog().Record(ctx, check)
+	entry := &after.Number
+	if failure != nil {
+		after, entry, v.unstored = before.After(check), nil, check.Found
+	}
+	note("the findings were not stored, so `twgd apply` does not know them; audit again with write access to raw", errors.Join(failure, s.storeRawDamage(ctx, a)))
+	a.Amend(after, s.Config.DisplayName())
+	if unread != nil && failure != nil {
+		a.Unchecked(termtext.Line(unread.Error()))
 	}
 	if o.Budget > 0 {
-		return report, nil
+		return v, nil
 	}
-	if err := verdicts.Record(ctx, s.Bucket, s.Config.Name, &report, began, s.Config.auditResults(&o, &report)); err != nil {
-		report.Notes = append(report.Notes, "the verdict was not stored, so the status does not show it: "+termtext.Line(err.Error()))
+	audited := slices.DeleteFunc(after.Open(), func(f change.Finding) bool { return slices.Contains(o.SkipSinks, f.Sink) })
+	note("a damaged table still shows a time through which it is complete", s.withdrawTimes(ctx, audited))
+	note("the verdict was not stored, so the status does not show it", s.recordVerdicts(ctx, a, after, entry))
+	return v, nil
+}
+
+// recordVerdicts stores those of a command, given the state that follows it. entry is as in verdicts.Verdict.
+func (s *RawReader) recordVerdicts(ctx context.Context, a findings.Audit, after standing.State, entry *int64) error {
+	var markers gaps.State
+	if store := s.Config.gapStore(s.Bucket); store != nil && len(a.Report.Findings) > 0 {
+		markers, _ = store.Load(ctx) // without them, the failure lasts until an audit passes
 	}
-	return report, nil
+	results := s.Config.auditResults(a)
+	for i := range results {
+		results[i].Entry, results[i].Explained = entry, a.Explained(results[i].Sink, after, markers)
+	}
+	return verdicts.Record(ctx, s.Bucket, s.Config.Name, a.Report, a.Began, results)
+}
+
+// inspectUnusable inspects the tables that an audit could not open. Such a table is damaged, or only waits for an edit.
+func (s *RawReader) inspectUnusable(ctx context.Context, r *audit.Report) (found []change.Finding) {
+	for _, c := range s.Config.Sinks {
+		var topics []string
+		for _, f := range r.Findings {
+			if f.Sink == c.Name && f.Kind == "sink" && f.Remedy != "" {
+				topics = append(topics, f.Topic)
+			}
+		}
+		if len(topics) > 0 { // the report has failed anyway, so it need not say what this leaves unchecked
+			d, _ := s.forApply().Detect(ctx, c.Name, func(topic string) bool { return slices.Contains(topics, topic) || slices.Contains(topics, "") })
+			found = append(found, d.Found...)
+		}
+	}
+	return found
 }
 
 // auditResults returns what a `twgd audit` has checked of raw, and of each sink that it has not skipped.
-func (s *Config) auditResults(o *audit.Options, r *audit.Report) (results []verdicts.Result) {
+func (s *Config) auditResults(a findings.Audit) (results []verdicts.Result) {
+	o, r := a.Options, a.Report
 	for _, sink := range append(s.SinkNames(), verdicts.Raw) {
 		if slices.Contains(o.SkipSinks, sink) {
 			continue
 		}
-		result := verdicts.Result{Sink: sink, Whole: sawAll(o, r, sink)}
-		result.Extent = verdicts.Extent{Depth: depthOf(o, sink), Reach: verdicts.AllRules}
+		result := verdicts.Result{Sink: sink, Whole: a.SawAll(sink)}
+		result.Extent = verdicts.Extent{Depth: a.Depth(sink), Reach: change.AllRules}
 		if o.EndToEnd {
-			result.Extent.Reach = verdicts.SourceRecords
+			result.Extent.Reach = change.SourceRecords
 		} else if sink == verdicts.Raw && !o.SkipSource {
-			result.Extent.Reach = verdicts.SourceOffsets
+			result.Extent.Reach = change.SourceOffsets
 		}
-		result.Nodes.Depth = depthOf(&audit.Options{Values: true}, sink)
+		result.Nodes.Depth = findings.Audit{Options: &audit.Options{Values: true}}.Depth(sink)
 		if s.Audit.EndToEnd {
-			result.Nodes.Reach = verdicts.SourceRecords
+			result.Nodes.Reach = change.SourceRecords
 		}
 		if slices.Contains(r.Unverified, sink) { // its rows cannot be read, so only a plain audit can pass
-			result = verdicts.Result{Sink: sink, Whole: true, Extent: verdicts.Extent{Reach: verdicts.AllRules}}
+			result = verdicts.Result{Sink: sink, Whole: true, Extent: verdicts.Extent{Reach: change.AllRules}}
 		}
 		results = append(results, result)
 	}

@@ -134,7 +134,12 @@ type SinkStatus struct {
 	Audit   *AuditStatus   `json:"audit,omitempty"`   // nil if audits are off and none was run
 	Tables  *SinkTables    `json:"tables,omitempty"`  // nil unless the sink has a table for each topic, and fills some
 
+	// Findings has what is known to be wrong with its tables, the worst first.
+	Findings []Finding `json:"findings,omitempty"`
+
 	Completeness // the earliest of its tables
+	// OthersThrough is the earliest time of the topics without a finding. Only a file sink with findings has it.
+	OthersThrough time.Time `json:"others_complete_through,omitzero"`
 
 	*SinkGaps // nil in the status of a node of a release without these fields
 }
@@ -263,7 +268,7 @@ func (s *Stream) Status() Status {
 		progress := o.session.Progress()
 		st.Apply, st.ApplyStalled = progress.Text, progress.Stalled
 		st.Flow, st.Tables = s.flowStatus(o), o.tables.status()
-		st.Audit = s.auditStatus(o, verdicts.Raw)
+		st.Audit = s.auditStatus(o, verdicts.Raw, nil)
 	} else {
 		state := "live"
 		if why.reason != "" {
@@ -343,10 +348,15 @@ func (s *Stream) addSinks(st *Status, o *openStream) {
 		}
 		st.Sinks[i].Rejecting = (*Rejecting)(o.rejects.Rejecting(l.Name(), time.Now()))
 		st.Sinks[i].Warnings = slices.Concat(st.Sinks[i].Warnings, o.trimmer.Warnings(i))
+		st.Sinks[i].Findings = s.describeFindings(o, i)
+		if why := o.findings.Unknown(); why != "" {
+			st.Sinks[i].Warnings = append(st.Sinks[i].Warnings, "it is unknown whether a table is damaged: "+why)
+		}
 		s.addCompleteness(&st.Sinks[i], o, i)
+		st.Sinks[i].withdrawDamaged()
 		st.Sinks[i].Merged = l.Totals().Merged
 		st.Sinks[i].SinkGaps = s.sinkGaps(o, i, st)
-		st.Sinks[i].Audit = s.auditStatus(o, l.Name())
+		st.Sinks[i].Audit = s.auditStatus(o, l.Name(), st.Sinks[i].Findings)
 		if a := o.agents[i]; a.Found() {
 			st.Sinks[i].Lost = a.Backlog().Lost
 		}

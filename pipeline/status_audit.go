@@ -12,6 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/text/plural"
+	"github.com/stream-arrow/twgd/pipeline/internal/findings"
 	"github.com/stream-arrow/twgd/pipeline/internal/verdicts"
 )
 
@@ -33,17 +34,18 @@ type AuditStatus struct {
 
 // verdict returns that of a sink or of verdicts.Raw. If background audits are off, only one of `twgd audit` is shown.
 func (s *Stream) verdict(o *openStream, sink string) (v verdicts.Verdict, shown bool) {
-	if o.audits == nil {
+	if !s.showsVerdicts() {
 		return v, false
 	}
-	v = o.audits.Verdict(sink)
+	v = o.findings.Standing().Correct(sink, o.audits.Verdict(sink))
 	_, on := s.cfg.auditSchedule()
 	_, byCommand := v.Command()
 	return v, on || byCommand
 }
 
-// auditStatus returns that of a sink or of verdicts.Raw, or nil if there is no verdict to show.
-func (s *Stream) auditStatus(o *openStream, sink string) *AuditStatus {
+// auditStatus returns that of a sink or of verdicts.Raw, or nil if there is no verdict to show. open has the
+// findings of the sink.
+func (s *Stream) auditStatus(o *openStream, sink string, open []Finding) *AuditStatus {
 	v, shown := s.verdict(o, sink)
 	if !shown {
 		return nil
@@ -53,7 +55,7 @@ func (s *Stream) auditStatus(o *openStream, sink string) *AuditStatus {
 	case v.At.IsZero():
 		text = v.Reason
 	case v.State == verdicts.Failed:
-		text = "audit " + join(text, v.Reason) + "; " + s.auditRemedy(&v)
+		text = "audit " + join(text, v.Reason) + "; " + s.auditRemedy(&v, open)
 	case v.State == verdicts.Unverified:
 		text = join(text, v.Reason)
 	case sink != verdicts.Raw:
@@ -105,15 +107,18 @@ func (s *Config) auditedPart(sink string, v *verdicts.Verdict) string {
 	return "raw"
 }
 
-func (s *Stream) auditRemedy(v *verdicts.Verdict) string {
+func (s *Stream) auditRemedy(v *verdicts.Verdict, open []Finding) string {
 	_, on := s.cfg.auditSchedule()
 	extent, byCommand := v.Command()
-	awaitsCommand := byCommand && (!on || extent.Reach > verdicts.Nodes)
+	awaitsCommand := byCommand && (!on || extent.Reach > change.ReachOfNodes)
+	command := findings.AuditCommand(extent.Depth, extent.Reach)
 	switch {
+	case v.Faults == 0 && !v.HasUnloggedDamage() && v.Obstacle == "" && !(v.Repairable && s.cfg.Audit.Repair) && len(open) > 0:
+		return open[0].Remedy
 	case awaitsCommand && v.Repairable:
-		return "to repair it, run `twgd apply -c FILE`, and then `" + auditLine(extent) + "`"
+		return "to repair it, run `twgd apply -c FILE`, and then `" + command + "`"
 	case awaitsCommand:
-		return "for details, run `" + auditLine(extent) + "`; the failure is shown until that passes"
+		return "for details, run `" + command + "`; the failure is shown until that passes"
 	case !v.Repairable && s.cfg.Audit.EndToEnd:
 		return "for details, run `twgd audit --end-to-end -c FILE`"
 	case !v.Repairable:
@@ -124,17 +129,6 @@ func (s *Stream) auditRemedy(v *verdicts.Verdict) string {
 		return "a node will repair it"
 	}
 	return "to repair it, run `twgd apply -c FILE`"
-}
-
-// auditLine returns the command for an audit of at least an extent.
-func auditLine(e verdicts.Extent) string {
-	switch {
-	case e.Reach == verdicts.SourceRecords:
-		return "twgd audit --end-to-end -c FILE"
-	case e.Depth > change.Coverage:
-		return "twgd audit --values -c FILE"
-	}
-	return "twgd audit -c FILE"
 }
 
 func (a *AuditStatus) failed() bool { return a != nil && a.State == verdicts.Failed }

@@ -61,9 +61,18 @@ func (s *Stream) addCompleteness(k *SinkStatus, o *openStream, i int) {
 	if j := slices.IndexFunc(reports, func(r completeness.Report) bool { return r.NotStored != "" }); j >= 0 {
 		k.Warnings = append(k.Warnings, "the time through which a table is complete is not stored in it: "+reports[j].NotStored)
 	}
+	if j := slices.IndexFunc(reports, func(r completeness.Report) bool { return r.NotWithdrawn != "" }); j >= 0 {
+		k.Warnings = append(k.Warnings, "a damaged table still shows a time through which it is complete: "+reports[j].NotWithdrawn)
+	}
 	kept := reportedTables(reports)
 	if ability.Of(o.sinks[i]).PerTopic == nil {
 		k.Completeness = earliest(kept)
+		hasFinding := func(t SinkTable) bool {
+			return slices.ContainsFunc(k.Findings, func(f Finding) bool { return f.Topic == "" || slices.Contains(t.Topics, f.Topic) })
+		}
+		if len(k.Findings) > 0 {
+			k.OthersThrough = earliest(slices.DeleteFunc(kept, hasFinding)).Through
+		}
 		return
 	}
 	if k.Tables == nil {

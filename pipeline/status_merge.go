@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/process/flow"
+	"github.com/stream-arrow/twgd/pipeline/internal/findings"
 	"github.com/stream-arrow/twgd/pipeline/tables"
 )
 
@@ -66,6 +67,7 @@ func (m *Merger) Merge(now time.Time, all []NodeStatus, alone bool) Status {
 		out.Sinks[i].doubtIfUnfed(all)
 		out.Sinks[i].Tables = mergeTables(out.Sinks[i].id(), all)
 		out.Sinks[i].summarizeTables()
+		out.Sinks[i].withdrawDamaged()
 	}
 	read := map[partitionName]bool{}
 	for _, p := range out.Partitions {
@@ -174,7 +176,11 @@ func (st *Status) joinSink(k *SinkStatus, n *NodeStatus) {
 	to.Rejecting = to.Rejecting.plus(k.Rejecting)
 	to.Misfits = mergeMisfits(to.Misfits, k.Misfits)
 	to.Audit = mergeAudits(to.Audit, k.Audit)
+	to.Findings = findings.Merge(to.Findings, k.Findings)
 	to.Completeness = to.latest(k.Completeness)
+	if k.OthersThrough.After(to.OthersThrough) {
+		to.OthersThrough = k.OthersThrough
+	}
 	if n.Recovers {
 		return
 	}

@@ -123,6 +123,7 @@ func (g *Gauges) collect(s *Stream, to chan<- prometheus.Metric) {
 	o.collectCompleteness(send)
 	s.collectFlow(o, send)
 	s.collectAudits(o, send)
+	s.collectFindings(o, send)
 	collectTables(o.tables.status(), send)
 }
 

@@ -14,9 +14,10 @@ import (
 // SinkTables describes the tables of a sink that has one for each topic.
 type SinkTables struct {
 	Count   int            `json:"count"`
-	States  map[string]int `json:"states"`  // the number of tables in each state that occurs
-	Listed  []SinkTable    `json:"listed"`  // the worst first; see Status.ListTables
-	Omitted int            `json:"omitted"` // the tables that are not listed
+	States  map[string]int `json:"states"`            // the number of tables in each state that occurs
+	Damaged int            `json:"damaged,omitempty"` // the tables that are, whatever their state
+	Listed  []SinkTable    `json:"listed"`            // the worst first; see Status.ListTables
+	Omitted int            `json:"omitted"`           // the tables that are not listed
 }
 
 // SinkTable is the state of one table of a sink.
@@ -32,6 +33,9 @@ type SinkTable struct {
 	// LastCommit is the number of seconds since the last commit. It is nil if no node has committed to the table since it
 	// started to fill it, which says nothing about earlier commits.
 	LastCommit *float64 `json:"last_commit_s"`
+
+	// Damaged means that one of the sink's findings has withdrawn the table's time. HeldBy describes it.
+	Damaged bool `json:"damaged,omitempty"`
 
 	Completeness
 	// Topics has the topics whose records the table gets. Only the node that reports its Completeness lists them.
@@ -122,6 +126,7 @@ func joinTables(entries []SinkTable) *SinkTables {
 	out := &SinkTables{Count: len(byName), States: map[string]int{}, Listed: slices.SortedFunc(maps.Values(byName), worstFirst)}
 	for _, t := range out.Listed {
 		out.States[t.State]++
+		out.Damaged += btoi(t.Damaged)
 	}
 	return out
 }
@@ -136,6 +141,7 @@ func (t SinkTable) plus(other SinkTable) SinkTable {
 	} else if other.State == t.State {
 		t.For = longer(t.For, other.For)
 	}
+	t.Damaged = t.Damaged || other.Damaged
 	t.Completeness = t.latest(other.Completeness)
 	t.Topics = union(t.Topics, other.Topics)
 	t.Behind = add(t.Behind, other.Behind)
@@ -149,9 +155,10 @@ func (t SinkTable) plus(other SinkTable) SinkTable {
 	return t
 }
 
-// worstFirst orders tables by state, then by backlog, and then by name. An unknown backlog comes after the known ones.
+// worstFirst puts the damaged tables first. It orders tables by state, then by backlog, and then by name. An unknown backlog comes after the known ones.
 func worstFirst(a, b SinkTable) int {
 	return cmp.Or(
+		btoi(b.Damaged)-btoi(a.Damaged),
 		cmp.Compare(slices.Index(tableStates, b.State), slices.Index(tableStates, a.State)),
 		cmp.Compare(b.Behind, a.Behind),
 		cmp.Compare(a.Name, b.Name))
@@ -206,6 +213,7 @@ func (st *Status) doubtTables(o *openStream, all []NodeStatus) {
 		if reasons := st.unreportedTopics(k.id(), all); len(reasons) > 0 {
 			k.Tables = k.Tables.withUnreported(reasons, o.tableNamer(k.id()))
 			k.summarizeTables()
+			k.withdrawDamaged()
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/process/flow"
 	"github.com/stream-arrow/twgd/internal/text/plural"
 	"github.com/stream-arrow/twgd/internal/text/termtext"
@@ -40,11 +41,21 @@ func (st *Status) verdict() Verdict {
 	} else if len(st.Pending) > 0 {
 		v.Text += "; a change is pending, see `twgd plan`"
 	}
+	finding, class := st.worstFinding()
+	if class == change.Damage || class == change.Loss {
+		if st.State == "blocked" { // what stops the stream is more urgent
+			return Verdict{bad, v.Text + "; " + finding}
+		}
+		return Verdict{bad, finding + "; " + v.Text}
+	}
 	if failure := st.auditFailure(); failure != "" {
 		if v.Level == bad { // what stops the stream is more urgent, and may be the cause
 			return Verdict{bad, v.Text + "; " + failure}
 		}
 		return Verdict{bad, failure + "; " + v.Text}
+	}
+	if class == change.Doubt && (v.Level == good || v.Level == work) {
+		return Verdict{warn, finding + "; " + v.Text}
 	}
 	if st.Dedup != nil && st.Dedup.Passing && (v.Level == good || v.Level == work) {
 		return Verdict{warn, join("records reach the sinks without a duplicate check", st.Dedup.Reason) + "; " + v.Text}

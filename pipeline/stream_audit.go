@@ -20,15 +20,15 @@ import (
 // processStart lets an audit worker tell a restart of its stream from a restart of the process.
 var processStart = time.Now()
 
-// auditWorker returns nil if this process shows no verdicts. If audits are off, the worker only follows those of `twgd audit`.
+// showsVerdicts reports whether the status and the metrics of this process have the results of audits.
+func (s *Stream) showsVerdicts() bool { return !s.opt.Once && s.opt.Leases != nil }
+
+// auditWorker returns a worker that only follows the verdicts of others if this process runs no audits.
 func (s *Stream) auditWorker(o *openStream) *verdicts.Worker {
 	schedule, on := s.cfg.auditSchedule()
-	if s.opt.Once || s.opt.Leases == nil {
-		return nil
-	}
 	options := verdicts.Options{Schedule: schedule, Sinks: s.cfg.SinkNames(), Bucket: o.bucket, Leases: s.opt.Leases, Notices: s.opt.Notices,
-		Node: s.opt.client(), Preferred: !s.opt.Ingest, Log: s.log, ProcessStart: processStart, Input: o.rawDigest}
-	if !on {
+		Node: s.opt.client(), Preferred: !s.opt.Ingest, Log: s.log, ProcessStart: processStart, Input: o.rawDigest, Entry: o.findings.Entry}
+	if !on || !s.showsVerdicts() {
 		return verdicts.New(options)
 	}
 	options.Audit = func(ctx context.Context, sinks []string) (audit.Report, error) {
@@ -44,7 +44,11 @@ func (s *Stream) auditWorker(o *openStream) *verdicts.Worker {
 		if s.cfg.Sole() && len(a.SkipSinks) > 0 {
 			return audit.Report{}, nil
 		}
-		return s.confined(ctx, auditOverrun+2*a.Budget, func(ctx context.Context) (audit.Report, error) { return s.cfg.verify(ctx, a) })
+		v, err := confined(ctx, s, auditOverrun+2*a.Budget, func(ctx context.Context, r *RawReader) (verification, error) { return r.verify(ctx, a) })
+		if err == nil {
+			_ = o.findings.Report(ctx, v.unstored...) // the watcher retries, and logs the error
+		}
+		return v.Report, err
 	}
 	if s.cfg.Audit.Repair {
 		options.Repair = func(all []verdicts.Repair) {
@@ -69,15 +73,6 @@ func (o *openStream) rawDigest(ctx context.Context) (string, error) {
 	return fmt.Sprintf("%.12x", sha256.Sum256(fmt.Append(nil, ends))), err // fmt sorts the keys
 }
 
-func (s *Config) verify(ctx context.Context, o audit.Options) (audit.Report, error) {
-	r, err := OpenRaw(ctx, s)
-	if err != nil {
-		return audit.Report{}, err
-	}
-	defer r.Close()
-	return r.Verify(ctx, o)
-}
-
 const (
 	auditOverrun = 30 * time.Minute // beyond its budget, after which an audit is stopped
 	auditGrace   = time.Second      // for which a stopped audit is waited for
@@ -85,8 +80,21 @@ const (
 
 var errAuditMemory = errors.New("the audit was stopped because memory use is near the limit")
 
-// confined runs an audit so that it cannot stop the stream, delay its end or keep its memory.
-func (s *Stream) confined(ctx context.Context, limit time.Duration, run func(context.Context) (audit.Report, error)) (audit.Report, error) {
+// confined runs an audit or an inspection, with a reader of its own, so that it cannot stop the stream, delay its end or keep
+// its memory.
+func confined[T any](ctx context.Context, s *Stream, limit time.Duration, run func(context.Context, *RawReader) (T, error)) (T, error) {
+	return isolated(ctx, s, limit, func(ctx context.Context) (none T, _ error) {
+		r, err := OpenRaw(ctx, s.cfg)
+		if err != nil {
+			return none, err
+		}
+		defer r.Close()
+		return run(ctx, r)
+	})
+}
+
+// isolated is confined without the reader.
+func isolated[T any](ctx context.Context, s *Stream, limit time.Duration, run func(context.Context) (T, error)) (none T, _ error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("the audit was stopped after %s", plural.Span(limit.Seconds())))
 	defer cancel()
 	ctx, stop := context.WithCancelCause(ctx)
@@ -95,13 +103,13 @@ func (s *Stream) confined(ctx context.Context, limit time.Duration, run func(con
 		s.log.Error("an audit stopped because of a bug in twgd; please report it", "panic", p.Value, "stack", string(p.Stack))
 		stop(p)
 	})
-	var report audit.Report
+	var result T
 	var err error
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		defer guard.Catch(ctx)
-		report, err = run(ctx)
+		result, err = run(ctx)
 	}()
 	for ctx.Err() == nil {
 		if f := s.opt.Flow; f != nil && f.Memory() >= f.Settings.MemoryDegraded {
@@ -110,7 +118,7 @@ func (s *Stream) confined(ctx context.Context, limit time.Duration, run func(con
 		select {
 		case <-done:
 			if ctx.Err() == nil {
-				return report, err
+				return result, err
 			}
 		case <-time.After(flowInterval):
 		case <-ctx.Done():
@@ -120,7 +128,7 @@ func (s *Stream) confined(ctx context.Context, limit time.Duration, run func(con
 	case <-done:
 	case <-time.After(auditGrace): // it shares nothing with the stream
 	}
-	return audit.Report{}, context.Cause(ctx)
+	return none, context.Cause(ctx)
 }
 
 func (s *Stream) repairSink(ctx context.Context, r *verdicts.Repair, apply applyFunc) {

@@ -28,7 +28,7 @@ func TestAnAuditCannotHoldUpOrStopItsStream(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), c.stop)
 			defer cancel()
 			begin := time.Now()
-			_, err := s.confined(ctx, time.Minute, func(context.Context) (audit.Report, error) {
+			_, err := isolated(ctx, s, time.Minute, func(context.Context) (audit.Report, error) {
 				if c.cause == "internal error" {
 					panic("a bug")
 				}

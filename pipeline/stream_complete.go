@@ -15,6 +15,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/table/committer"
 	"github.com/stream-arrow/twgd/internal/table/complete"
 	"github.com/stream-arrow/twgd/pipeline/internal/completeness"
+	"github.com/stream-arrow/twgd/pipeline/internal/findings"
 	"github.com/stream-arrow/twgd/pipeline/internal/gaps"
 	"github.com/stream-arrow/twgd/pipeline/internal/intake"
 	"github.com/stream-arrow/twgd/pipeline/internal/sourcestore"
@@ -137,7 +138,7 @@ func (s *Stream) timeTracker(o *openStream) *completeness.Tracker {
 		return nil
 	}
 	opt := s.cfg.trackerOptions(o.bucket, o.raw, s.opt.client())
-	opt.Sinks, opt.Log = all, s.log
+	opt.Sinks, opt.Wake, opt.Log = all, o.changed, s.log
 	opt.Surveys = func() bool { return s.keptTopics(o, oneTable) != nil }
 	return completeness.New(opt)
 }
@@ -163,9 +164,14 @@ func (s *Stream) timedSink(o *openStream, i int) *completeness.Sink {
 			case !l.Reached():
 				return "the sink has not been opened yet"
 			}
-			return ""
+			return o.findings.Unknown()
 		},
-		Damaged: func() bool { return o.audits != nil && o.audits.Verdict(c.Name).Damaged() },
+		Findings: func() []Finding { return s.describeFindings(o, i) },
+		Paused: func() bool {
+			paused, _ := l.Paused()
+			return paused
+		},
+		Suspect: func(table string) { o.suspects.Add(findings.Table{Sink: c.Name, Name: table}) },
 		Enter:   func(ctx context.Context) (func(bool), error) { return o.session.Enter(ctx, c.Name) },
 	}, can.TimeCarrier)
 }

@@ -59,5 +59,6 @@ func (s *Stream) maintain(ctx context.Context, o *openStream, p *LoadProgress) (
 			step("sink "+l.Name(), k.Maintain(ctx))
 		}
 	}
+	step("findings", s.settleFindings(ctx, o))
 	return all
 }

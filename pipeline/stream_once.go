@@ -17,6 +17,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/dedup"
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/apply"
+	"github.com/stream-arrow/twgd/pipeline/internal/findings"
 	"github.com/stream-arrow/twgd/pipeline/internal/stall"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sources"
@@ -34,6 +35,9 @@ type LoadProgress struct {
 	Gaps  int64          `json:"gaps"`            // recorded in raw by this process
 	Files *sources.Tally `json:"files,omitempty"` // nil unless the source reads files
 	Dedup *dedup.Summary `json:"dedup,omitempty"` // nil without dedup
+
+	// Findings has what is known to be wrong with the tables, whichever run has found it.
+	Findings []Finding `json:"findings,omitempty"`
 
 	// ErasureOpen says that a forget request is unfinished, usually because raw's logs still hold the records.
 	ErasureOpen bool `json:"erasure_open,omitempty"`
@@ -134,7 +138,9 @@ func (s *Stream) Recount(p *LoadProgress) {
 		if d := st.Dedup; d != nil {
 			p.Dedup = dedup.Summarize(d.Checked, d.Duplicates, d.Dropped, d.Unavailable, d.Unkeyed)
 		}
+		p.Findings = nil
 		for i := range p.Sinks {
+			p.Findings = findings.Merge(p.Findings, s.describeFindings(o, i))
 			k, totals := &p.Sinks[i], o.lanes[i].Totals()
 			k.Rows, k.Rejected, k.Misfits, k.Merged = totals.Rows+o.replicas.Rewritten(o.lanes[i]), totals.Rejected, totals.Misfits, totals.Merged
 			k.Removed = totals.Removed
@@ -298,9 +304,10 @@ func (s *Stream) resumes(o *openStream, sink string) func(context.Context) (bool
 	}
 }
 
-// Clean reports whether this process has finished the load without a gap, a reject, a misfit, a merged row or an absent field.
+// Clean reports whether this process has finished the load without a gap, a reject, a misfit, a merged row or an absent field,
+// and no table has an open finding.
 func (p *LoadProgress) Clean() bool {
-	return p.Done && p.Gaps == 0 && (p.Files == nil || p.Files.Skipped == 0) &&
+	return p.Done && p.Gaps == 0 && len(p.Findings) == 0 && (p.Files == nil || p.Files.Skipped == 0) &&
 		!slices.ContainsFunc(p.Sinks, func(k SinkProgress) bool { return k.Rejected+k.Misfits+k.Merged > 0 || k.Absent != "" })
 }
 
@@ -363,6 +370,10 @@ func checkIdleSinks(ctx context.Context, c *Config, progress []SinkProgress) (er
 		} else if empty {
 			failed = r.auditEmptySink(ctx, i)
 		}
+		if errors.Is(failed, errEmptied) {
+			found, _ := r.countRows(ctx, i) // the load fails anyway
+			failed = errors.Join(failed, r.publish(ctx, found))
+		}
 		err = errors.Join(err, failed)
 	}
 	return err
@@ -393,8 +404,7 @@ var errEmptied = errors.New("has none of the rows that were written to it: they 
 // leave it empty for good reasons.
 func (s *RawReader) auditEmptySink(ctx context.Context, i int) error {
 	c := &s.Config.Sinks[i]
-	r, err := s.Audit(ctx, audit.Options{Rows: true, Values: sinks.KeepsLatest(c.Options), SkipSource: !s.Config.Sole(),
-		SkipSinks: slices.Delete(s.Config.SinkNames(), i, i+1)})
+	r, err := s.Audit(ctx, s.Config.countingRows(i))
 	if err != nil {
 		return fmt.Errorf("sink %s is empty, and cannot be compared with raw: %w", c.Name, err)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/internal/backlog"
 	"github.com/stream-arrow/twgd/pipeline/internal/completeness"
 	"github.com/stream-arrow/twgd/pipeline/internal/diagnosis"
+	"github.com/stream-arrow/twgd/pipeline/internal/findings"
 	"github.com/stream-arrow/twgd/pipeline/internal/follow"
 	"github.com/stream-arrow/twgd/pipeline/internal/gaps"
 	"github.com/stream-arrow/twgd/pipeline/internal/misfits"
@@ -75,9 +76,14 @@ type openStream struct {
 	times *completeness.Tracker // nil if no sink has such a time
 	timed []*completeness.Sink  // in the order of sinks; nil for one without such a time
 
+	findings *findings.Watcher
+	changed  bell // rings when they have changed
+	suspects *findings.Suspects
+	reviews  *findings.Reviews
+
 	forgetter *forget.Worker
 	trimmer   *trim.Trimmer
-	audits    *verdicts.Worker // nil if they are off
+	audits    *verdicts.Worker
 }
 
 // openStores opens raw, the source and the sinks. It retries until it succeeds or ctx ends. Without
@@ -153,7 +159,7 @@ func (s *Stream) tryOpen(ctx context.Context) (_ *openStream, err error) {
 			return nil, err
 		}
 	}
-	o := &openStream{name: s.cfg.Name}
+	o := &openStream{name: s.cfg.Name, changed: make(bell, 1)}
 	defer func() {
 		if err == nil {
 			return
@@ -179,9 +185,11 @@ func (s *Stream) tryOpen(ctx context.Context) (_ *openStream, err error) {
 	o.replicas = follow.New(follow.Options{Catalog: o.catalog, Config: s.cfg.forApply(), Bucket: o.bucket, Leases: s.opt.Leases,
 		SpoolDir: s.opt.SpoolDir, Once: s.opt.Once, Log: s.log})
 	o.gaps = s.cfg.gapStore(o.bucket)
+	s.watchFindings(o)
 	if err := s.openRaw(ctx, o, exclusive); err != nil {
 		return nil, err
 	}
+	_ = o.findings.Sync(ctx) // records do not wait for the findings; the watcher retries, and the status has the reason
 	if err := s.openRejects(ctx, o); err != nil {
 		return nil, err
 	}

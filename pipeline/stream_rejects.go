@@ -74,8 +74,7 @@ func (s *Stream) SyncCounts(ctx context.Context) error {
 	}
 	o.session.Wake()
 	o.notices.Reset() // a command has written to the store
-	if o.audits != nil {
-		o.audits.Recheck()
-	}
-	return errors.Join(s.recordSettings(ctx, o), o.misfits.Sync(ctx), o.rejects.Index().Load(ctx), o.rejects.LoadRepairs(ctx))
+	o.audits.Recheck()
+	o.findings.Expect()
+	return errors.Join(o.findings.Sync(ctx), s.recordSettings(ctx, o), o.misfits.Sync(ctx), o.rejects.Index().Load(ctx), o.rejects.LoadRepairs(ctx))
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/apply"
 	"github.com/stream-arrow/twgd/pipeline/internal/earlier"
+	"github.com/stream-arrow/twgd/pipeline/internal/findings"
 	"github.com/stream-arrow/twgd/pipeline/internal/migration"
 	"github.com/stream-arrow/twgd/pipeline/internal/rowstate"
 	"github.com/stream-arrow/twgd/pipeline/internal/sinknotes"
@@ -68,6 +69,10 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 		return fmt.Errorf("sink %s: %w", c.Name, err)
 	}
 	o.sinks = append(o.sinks, sink)
+	suspect := func(table string) { o.suspects.Add(findings.Table{Sink: c.Name, Name: table}) }
+	if reporter := ability.Of(sink).SuspectReporter; reporter != nil {
+		reporter.ReportSuspects(suspect)
+	}
 	for _, note := range s.cfg.omissionNotes(c) {
 		s.log.Warn("a query may need values that changes omit", "sink", c.Name, "reason", note)
 	}
@@ -99,6 +104,7 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 		Admit:        s.cfg.admits(o.bucket, c.Name, sink),
 		AdmitTopic:   s.cfg.admitsTopics(o, c, sink),
 		Missed:       s.recordsMissed(o, c),
+		Suspect:      suspect,
 		Covered:      func(p record.Partition, set record.SpanSet) { o.raw.NoteCoverage(p, c.Name, set) },
 		Noted:        use.Noted,
 		BeforeCommit: func(ctx context.Context) bool { return o.pauses.BeforeCommit(ctx) },

@@ -267,7 +267,6 @@ func (a *auditor) gather(ctx context.Context) error {
 	}
 	if a.Confirm {
 		a.findRewrites(ctx)
-		a.findUnrepaired(ctx)
 	}
 	return ctx.Err()
 }

@@ -59,8 +59,8 @@ func (j *judge) examinations() {
 		if n := s.examination.SkippedFiles; n > 0 {
 			j.note("sink %s may not list its files, so %s left to later audits; `twgd audit` checks that all exist", s.Name, plural.Phrase(n, "file was", "files were"))
 		}
-		for _, text := range s.examination.Damage {
-			j.report.Findings = append(j.report.Findings, Finding{Kind: "unreadable", Sink: s.Name, Text: "sink " + s.Name + ": " + text})
+		for _, d := range s.examination.Damage {
+			j.report.Findings = append(j.report.Findings, Finding{Kind: "unreadable", Sink: s.Name, Topic: d.Topic, Text: "sink " + s.Name + ": " + d.Text})
 		}
 		if n := s.examination.ForeignRows; n > 0 {
 			j.strictly(Finding{Kind: "foreign", Sink: s.Name, Count: n}, "sink %s has %s that twgd has not written", s.Name, plural.Count(n, "row"))

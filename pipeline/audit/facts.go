@@ -26,7 +26,6 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
-	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/text/plural"
 	"github.com/stream-arrow/twgd/internal/text/termtext"
@@ -112,16 +111,15 @@ type SinkFacts struct {
 
 	examination  *ability.Examination // nil if it was not examined
 	unexamined   error
-	unrepaired   *change.Finding // the last of an earlier comparison of values
-	mendable     bool            // an apply corrects Refuse
-	lacksTable   bool            // see Holding.unusable
-	keysCounted  bool            // instead of its rows
-	denied       bool            // it has refused access
-	edited       bool            // as in Sink
-	awaitsApply  bool            // likewise
-	damaged      bool            // Refuse is due to a loss that no apply corrects
-	rewriting    bool            // a rebuild has run during the audit
-	soundAtFirst bool            // this is a second look, for another sink
+	mendable     bool // an apply corrects Refuse
+	lacksTable   bool // see Holding.unusable
+	keysCounted  bool // instead of its rows
+	denied       bool // it has refused access
+	edited       bool // as in Sink
+	awaitsApply  bool // likewise
+	damaged      bool // Refuse is due to a loss that no apply corrects
+	rewriting    bool // a rebuild has run during the audit
+	soundAtFirst bool // this is a second look, for another sink
 
 	expiry *expiryFacts // nil unless its rows can expire
 	passes *tablePasses // nil unless it is a replica; a pointer keeps SinkFacts comparable

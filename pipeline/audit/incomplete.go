@@ -135,7 +135,7 @@ func (r *Report) headline() string {
 		text += "; INCOMPLETE: some checks could not run"
 	}
 	if len(r.Unrepaired) > 0 {
-		text += "; UNREPAIRED DIFFERENCES from an earlier audit in " + strings.Join(r.Unrepaired, ", ")
+		text += "; UNREPAIRED DAMAGE from an earlier check in " + strings.Join(r.Unrepaired, ", ")
 	}
 	text += r.dedupCaveat()
 	if len(r.Unverified) > 0 {

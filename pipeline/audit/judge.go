@@ -36,7 +36,7 @@ type Report struct {
 	Sinks []SinkVerdict `json:"sinks"`
 
 	Complete      bool      `json:"complete"`  // every requested check ran
-	Unchecked     []Finding `json:"unchecked"` // kinds: source, sink, archived, forget_log, dedup, values
+	Unchecked     []Finding `json:"unchecked"` // kinds: source, sink, archived, forget_log, dedup, values, findings
 	SourceSkipped bool      `json:"source_skipped"`
 
 	SourceWithoutOffsets bool `json:"source_without_offsets,omitempty"` // why it was skipped
@@ -44,7 +44,7 @@ type Report struct {
 	Unverified   []string `json:"unverified,omitempty"` // sinks that cannot be read back: acknowledged, not verified
 	Sole         bool     `json:"sole_sink,omitempty"`  // no raw store: the figures of raw are the range that was compared with the source
 	SinksSkipped []string `json:"sinks_skipped,omitempty"`
-	Unrepaired   []string `json:"unrepaired,omitempty"` // sinks with differences from an earlier audit, which this one has not rechecked
+	Unrepaired   []string `json:"unrepaired,omitempty"` // sinks with damage that was found earlier, and that this audit has not disproved
 
 	Source *SourceReport `json:"source,omitempty"` // nil if the source's records were not compared
 	Values *ValuesReport `json:"values,omitempty"` // nil if values were not compared
@@ -146,7 +146,6 @@ func Judge(f Facts, r Rules) Report {
 	j.unread()
 	j.erasedOrMissing()
 	j.withholdUnproved()
-	j.unrepaired()
 	j.rejected()
 	j.twice()
 	j.tables()

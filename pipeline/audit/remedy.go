@@ -54,7 +54,7 @@ func (j *judge) repairable(f *Finding) bool {
 		return false
 	}
 	switch f.Kind {
-	case "lost", "missing", "rows_missing", "rows_extra", "rows_stale", "value", "unreadable", "uncounted", "unrepaired":
+	case "lost", "missing", "rows_missing", "rows_extra", "rows_stale", "value", "unreadable", "uncounted":
 		return true
 	}
 	return f.Kind == "sink" && j.mendable(f.Sink, f.Topic)

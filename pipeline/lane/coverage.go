@@ -117,7 +117,11 @@ func (l *Lane) connections() int64 {
 // held.
 func (l *Lane) takeAnswer(c *coverage, q *question, set *record.SpanSet) {
 	asked := c.asked
-	if c.answer(q, set) && !asked.Before(l.mu.lossSeen) {
+	shrank := c.answer(q, set)
+	if shrank {
+		l.suspect(c.table)
+	}
+	if shrank && !asked.Before(l.mu.lossSeen) {
 		l.mu.lossSeen = q.begun
 		l.opt.Log.Warn("the sink has lost committed rows, as after a restore; writing them again from "+l.origin(), "sink", l.opt.Name)
 		wake(l.wake)

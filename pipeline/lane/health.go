@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/change/remedy"
+	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/pipeline/internal/diagnosis"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -53,6 +55,22 @@ func reasonOf(err error) string {
 	return err.Error()
 }
 
+// mayShowDamage reports whether a commit or a poll has met something that is missing or corrupt.
+func mayShowDamage(err error) bool {
+	return errors.Is(err, objstore.ErrNotFound) || errors.Is(err, remedy.ErrApply)
+}
+
+// suspect calls Options.Suspect for a table, or for the whole sink if t is nil.
+func (l *Lane) suspect(t *table) {
+	switch {
+	case l.opt.Suspect == nil:
+	case t == nil:
+		l.opt.Suspect("")
+	default:
+		l.opt.Suspect(t.name)
+	}
+}
+
 // failUnit handles an error in adding or committing the rows of a unit. It counts as a fault of the whole sink, unless
 // the unit is an independent table.
 func (l *Lane) failUnit(u *unit, err error, now time.Time) {
@@ -86,6 +104,9 @@ func (l *Lane) failSink(err error, now time.Time) {
 
 // reportFault shows a fault of the whole sink in the status, the log and the metrics.
 func (l *Lane) reportFault(err error, delay time.Duration) {
+	if mayShowDamage(err) {
+		l.suspect(nil)
+	}
 	now := time.Now()
 	l.mu.Lock()
 	h := l.mu.health.with(err, delay, now)

@@ -161,6 +161,9 @@ func (l *Lane) setTableFault(t *table, fault *health, err error, delay time.Dura
 	if err == nil && !fault.failing() || l.stopped {
 		return
 	}
+	if mayShowDamage(err) {
+		l.suspect(t)
+	}
 	now := time.Now()
 	l.mu.Lock()
 	before := t.fault()

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/change/permit"
@@ -81,15 +80,19 @@ func (s *Reader) withoutPlan(ctx context.Context, q Request, work func(context.C
 		}
 		defer func() { err = errors.Join(permit.Explain(ctx, err), hold.Release(ctx, "", nil)) }()
 	}
-	a := &executor{Reader: s, began: time.Now(), policy: policy{direct: &q}, opt: &change.Options{Nodes: change.Nodes{Reopen: q.Reopen}}}
+	a := &executor{Reader: s, policy: policy{direct: &q}, opt: &change.Options{Nodes: change.Nodes{Reopen: q.Reopen}}}
 	derived, err := s.Config.OpenTables(s.Bucket, s.Raw, true)
 	if err != nil {
 		return Result{}, err
 	}
 	defer derived.Close()
 	a.facts, _, err = s.Config.StoredFacts(ctx, s.Bucket, derived)
-	if err == nil && slices.ContainsFunc(a.facts.Sinks, func(k change.Sink) bool { return a.facts.EditOf(&k).ByTable }) {
-		a.facts.Raw, err = s.Extents(ctx) // the edit depends on the topics
+	if err == nil {
+		err = s.addFindings(ctx, a.facts)
+	}
+	needsTopics := func(k change.Sink) bool { return len(k.Findings) > 0 || a.facts.EditOf(&k).ByTable }
+	if err == nil && slices.ContainsFunc(a.facts.Sinks, needsTopics) {
+		a.facts.Raw, err = s.Extents(ctx)
 	}
 	if err == nil {
 		err = a.readRevisions(ctx, derived)
@@ -125,7 +128,7 @@ func (a *executor) directPass(k *change.Sink) pass {
 	if p.Topic+p.From+p.To != "" {
 		return p
 	}
-	p.repairs, p.settles = true, true
+	p.settles = true
 	edit := a.facts.EditOf(k)
 	p.Rekeyed = edit.Rekeyed
 	p.RekeyedTopics = edit.RekeyedTopics

@@ -23,7 +23,6 @@ import (
 type executor struct {
 	*Reader
 	opt   *change.Options
-	began time.Time
 	facts *change.Facts
 	steps []change.Step
 
@@ -47,7 +46,6 @@ type policy struct {
 type pass struct {
 	Request
 	accepted change.Problems // that do not make it fail
-	repairs  bool            // the findings of earlier audits are cleared
 	settles  bool            // no edit is pending afterwards
 	kept     bool            // some rows are left as they were
 }
@@ -239,9 +237,16 @@ func (a *executor) rewrite(ctx context.Context, s *change.Step) (outcome string,
 	if err != nil {
 		return "", err
 	}
+	known, err := a.Config.Findings(a.Bucket).Load(ctx)
+	if err != nil {
+		return "", err
+	}
 	result, err := r.rebuildSink(ctx, s.Sink, p.Request)
 	if err == nil {
 		err = permit.Confirm(ctx, a.Config.Name)
+	}
+	if err == nil {
+		err = a.endFindings(ctx, s.Sink, known, result.rewritten(p.accepted))
 	}
 	if err != nil {
 		err = errors.Join(err, a.reportIfOvertaken(ctx, s.Sink))
@@ -264,11 +269,7 @@ func (a *executor) rewrite(ctx context.Context, s *change.Step) (outcome string,
 	if !s.Optional {
 		a.unfilled = append(a.unfilled, s.Sink)
 	}
-	changes := a.Config.Changes(a.Bucket)
-	if p.repairs {
-		err = changes.UpdateFindings(ctx, s.Sink, func(f change.Finding) bool { return !f.At.After(a.began) }, nil)
-	}
-	if err == nil && p.settles {
+	if p.settles {
 		k := a.sink(s.Sink)
 		remains := p.remains(k.Remains, s.Edit, result)
 		s.Left = ""
@@ -287,7 +288,7 @@ func (a *executor) passOf(ctx context.Context, r *Reader, s *change.Step) (_ pas
 		return a.directPass(k), nil
 	}
 	p := pass{Request: requestFor(s.Edit, a.opt), accepted: k.Obstacles.Accepted(a.opt.Partial),
-		repairs: !ranged && (a.opt.Task == nil || a.opt.Task.Repair), settles: s.Edit.Pending(), kept: ranged}
+		settles: s.Edit.Pending(), kept: ranged}
 	p.Fresh = k.Begun == nil
 	p.Reaches = s.Edit.Pending() && !ranged
 	p.Masks = k.Masking != nil

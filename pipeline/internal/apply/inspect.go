@@ -189,13 +189,7 @@ func (r *rebuilder) inspect(ctx context.Context) (found rebuild.Inspection, err 
 		return found, nil
 	}
 	r.opt.Progress("comparing sink " + j.Name + " with raw")
-	if err := r.describeRows(ctx); err != nil {
-		return found, err
-	}
-	if j.Expected, err = r.firstExpected(ctx, r.sink, r.partitions); err != nil {
-		return found, err
-	}
-	if err := r.readExpiry(ctx); err != nil {
+	if err := r.prepareInspection(ctx); err != nil {
 		return found, err
 	}
 	found, err = r.inspectGroups(ctx)
@@ -206,6 +200,18 @@ func (r *rebuilder) inspect(ctx context.Context) (found rebuild.Inspection, err 
 		return found, err
 	}
 	return r.reachOldRows(ctx, found)
+}
+
+// prepareInspection tells the job which rows the sink should have.
+func (r *rebuilder) prepareInspection(ctx context.Context) (err error) {
+	if err := r.describeRows(ctx); err != nil {
+		return err
+	}
+	r.job.Expected, err = r.firstExpected(ctx, r.sink, r.partitions)
+	if err != nil {
+		return err
+	}
+	return r.readExpiry(ctx)
 }
 
 // inspectJob examines the job's tables together, and sets its offsets.

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/change"
@@ -35,7 +34,7 @@ func (s *Reader) Plan(ctx context.Context, o change.Options) (_ *change.Plan, er
 	if o.Progress == nil {
 		o.Progress = func(string) {}
 	}
-	a := &executor{Reader: s, opt: &o, began: time.Now(), policy: policy{declare: s.Config.Redeclare}}
+	a := &executor{Reader: s, opt: &o, policy: policy{declare: s.Config.Redeclare}}
 	derived, err := s.Config.OpenTables(s.Bucket, s.Raw, true)
 	if err != nil {
 		return nil, err
@@ -70,7 +69,11 @@ func (s *Reader) Plan(ctx context.Context, o change.Options) (_ *change.Plan, er
 		}
 	}
 	notes, err := a.notes(ctx)
-	return &change.Plan{Stream: s.Config.Label, Steps: a.steps, Notes: notes, Hooks: a}, err
+	if err != nil {
+		return nil, err
+	}
+	found, err := a.describeFindings(ctx)
+	return &change.Plan{Stream: s.Config.Label, Steps: a.steps, Notes: notes, Findings: found, Hooks: a}, err
 }
 
 // warnOfErasures adds a warning to a step that loads a replica whose key an erasure did not know.
@@ -93,6 +96,9 @@ func (s *Reader) gatherFacts(ctx context.Context, derived Tables, o *change.Opti
 		return nil, err
 	}
 	o.Findings = ofRaw
+	if err := s.addFindings(ctx, f); err != nil {
+		return nil, err
+	}
 	finders := stepFinders
 	if o.Task != nil {
 		finders, f.Found = nil, slices.Clone(o.Task.Found)

@@ -31,6 +31,9 @@ func (s *Reader) rebuildSink(ctx context.Context, sink string, q Request) (Resul
 		g := r.groups[i]
 		err = g.run(ctx, g.found)
 		result.add(g.result)
+		if err == nil {
+			result.finished = append(result.finished, g.finishedJob())
+		}
 	}
 	result.followed = r.job.OldRowsFollow
 	if err == nil {

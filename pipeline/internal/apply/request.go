@@ -108,6 +108,7 @@ type Result struct {
 	left   *change.Left    // its rows that do not follow the configuration; nil if the pass has not counted them
 	// followed means that the pass has found no obstacle in the rows older than raw, because of rebuild.Job.OldRowsFollow.
 	followed bool
+	finished []finishedJob
 	masked   string // describes the mask that the pass has applied, if any
 }
 

@@ -37,6 +37,7 @@ type Config struct {
 	RetainsFor time.Duration
 	Source     sources.Config
 	Decode     *schema.Config
+	MarksGaps  bool  // its losses of records have markers
 	Window     int64 // offsets that are read together
 	Sinks      []SinkConfig
 	Keys       change.Keys
@@ -46,6 +47,7 @@ type Config struct {
 // SinkConfig is the same for one sink.
 type SinkConfig struct {
 	Name, Kind       string
+	Label            string // its name for people
 	Place            string // its directory or bucket, if it has one
 	Options          sinks.Config
 	Replaced         replaced.Names // see rebuild.Job

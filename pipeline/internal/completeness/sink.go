@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/table/complete"
 	"github.com/stream-arrow/twgd/sinks"
@@ -31,10 +32,14 @@ type SinkOptions struct {
 
 	// Unavailable says why the sink must be neither read nor written now, or returns "". It does no I/O.
 	Unavailable func() string
-	// Damaged reports whether an audit has found that the rows differ from the coverage, which then proves nothing. It does no I/O.
-	Damaged func() bool
+	// Findings returns the open findings of the sink, the worst first. It does no I/O.
+	Findings func() []change.Report
 	// Enter admits a write. It is nil for a sink that is only read.
 	Enter func(context.Context) (leave func(wrote bool), _ error)
+	// Paused reports whether not even a time may be withdrawn. It is needed only with Enter.
+	Paused func() bool
+	// Suspect is told of a table whose stored time has gone back. It must not block, and may be nil.
+	Suspect func(table string)
 }
 
 // Sink has the tables of one sink. It implements complete.Watcher, and is safe for concurrent use.
@@ -69,30 +74,28 @@ func (k *Sink) table(name string) *table {
 func (k *Sink) Saw(name string, v complete.Version) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.table(name).see(v, time.Now())
+	k.see(k.table(name), v)
+}
+
+// see gives a table a version. The caller holds mu.
+func (k *Sink) see(t *table, v complete.Version) {
+	if v.Stored.Before(t.seen.Stored) && !v.Withdrawn && k.opt.Suspect != nil {
+		k.opt.Suspect(t.name)
+	}
+	t.see(v, time.Now())
 }
 
 // Committing implements complete.Watcher.
 func (k *Sink) Committing(name string) complete.Cut {
-	unavailable := k.unavailable()
+	held := k.opt.Unavailable() != "" || k.holds().of(name) != nil
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	t := k.table(name)
 	t.committedAt = time.Now()
-	if unavailable != "" {
+	if held {
 		return complete.Cut{}
 	}
 	return t.confirmed
-}
-
-const damagedReason = "an audit has found missing or changed rows in the sink; repair them with `twgd apply`, and repeat the audit"
-
-// unavailable says why no time can be confirmed or stored now, or returns "".
-func (k *Sink) unavailable() string {
-	if k.opt.Damaged() {
-		return damagedReason
-	}
-	return k.opt.Unavailable()
 }
 
 // assign gives each table that this process keeps its partitions, and returns these tables. The others lose their cuts.
@@ -177,6 +180,8 @@ type Report struct {
 	HeldBy  string    // why Through does not advance; may be empty
 	// NotStored says why the table does not have the time itself; may be empty.
 	NotStored string
+	// NotWithdrawn says why a damaged table may still show a time; may be empty.
+	NotWithdrawn string
 }
 
 // Reports returns those of the tables that this process keeps, ordered by name. k may be nil.
@@ -184,7 +189,7 @@ func (k *Sink) Reports() (all []Report) {
 	if k == nil {
 		return nil
 	}
-	damaged := k.opt.Damaged()
+	h := k.holds()
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(k.tables)) {
@@ -193,8 +198,11 @@ func (k *Sink) Reports() (all []Report) {
 			continue
 		}
 		r := Report{Table: name, Topics: record.TopicNames(t.partitions), Through: t.through(), HeldBy: cmp.Or(k.hold, t.heldBy()), NotStored: t.storeFault}
-		if damaged {
-			r.Through, r.HeldBy = time.Time{}, damagedReason
+		if f := h.of(name); f != nil {
+			r.HeldBy = f.String()
+		}
+		if h.damaged(name) {
+			r.Through, r.NotWithdrawn = time.Time{}, t.withdrawFault
 		}
 		all = append(all, r)
 	}

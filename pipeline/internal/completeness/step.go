@@ -116,7 +116,9 @@ func (s *step) cutOf(ctx context.Context, r *reading, t *table) (none complete.C
 
 // advance polls the tables, confirms their cuts and stores their times.
 func (s *step) advance(ctx context.Context) {
-	if reason := s.unavailable(); reason != "" {
+	h := s.holds()
+	s.withdraw(ctx, h)
+	if reason := s.opt.Unavailable(); reason != "" {
 		s.forgetConfirmed()
 		s.setHold(reason)
 		return
@@ -128,7 +130,7 @@ func (s *step) advance(ctx context.Context) {
 	s.poll(ctx, p)
 	hold := s.unmarked
 	if hold == "" {
-		hold = s.confirm(ctx)
+		hold = s.confirm(ctx, h)
 	}
 	if len(s.tables) == 0 {
 		hold = cmp.Or(hold, s.sourceFault)
@@ -164,7 +166,7 @@ func (s *step) poll(ctx context.Context, p pace) {
 		if err != nil {
 			t.pollFault = "the table cannot be read: " + objstore.Describe(err)
 		} else if !t.seenAt.After(began) {
-			t.see(v, time.Now())
+			s.see(t, v)
 		}
 	})
 }
@@ -173,7 +175,7 @@ func (s *step) poll(ctx context.Context, p pace) {
 const gapsAge = 10 * time.Minute
 
 // confirm confirms the cuts that the tables have reached. It returns why it could not, or "".
-func (s *step) confirm(ctx context.Context) string {
+func (s *step) confirm(ctx context.Context, h holds) string {
 	reached := make([]complete.Cut, len(s.tables))
 	changed := false
 	s.mu.Lock()
@@ -198,7 +200,7 @@ func (s *step) confirm(ctx context.Context) string {
 	defer s.mu.Unlock()
 	for i, t := range s.tables {
 		t.gapHold = describeGaps(state, t.partitions, s.Tracker.opt.Stream, s.opt.Name)
-		if t.gapHold == "" && reached[i].Time.After(t.confirmed.Time) && reached[i].ReachedBy(t.seen.Coverage) {
+		if t.gapHold == "" && h.of(t.name) == nil && reached[i].Time.After(t.confirmed.Time) && reached[i].ReachedBy(t.seen.Coverage) {
 			t.confirmed = reached[i]
 		}
 	}
@@ -243,7 +245,7 @@ func (s *step) storeOne(ctx context.Context, t *table) {
 	s.mu.Lock()
 	cut := t.confirmed
 	s.mu.Unlock()
-	if cut.Time.IsZero() { // the table has just lost rows
+	if cut.Time.IsZero() || s.holds().damaged(t.name) { // the table has just lost rows
 		return
 	}
 	leave, err := s.opt.Enter(ctx)

@@ -38,7 +38,9 @@ type table struct {
 
 	// These say what holds the time back, or are empty.
 	sourceHold, gapHold, pollFault, rawLag string
-	storeFault                             string
+	storeFault, withdrawFault              string
+
+	withdrawn bool // this process has withdrawn the time since the table was found damaged
 }
 
 // mostPending limits the cuts of a table that lags.
@@ -167,6 +169,9 @@ func (t *table) storeDue(p pace, now time.Time) (due, heartbeat bool) {
 	}
 	passed := func(interval time.Duration) bool {
 		return interval > 0 && t.confirmed.Time.Truncate(interval).After(t.seen.Stored)
+	}
+	if t.seen.Withdrawn && t.seen.Stored.IsZero() && !t.confirmed.Time.IsZero() { // the table has been repaired, and may be idle
+		return true, false
 	}
 	if !p.carried && !maps.Equal(t.confirmed.Needs, t.storedNeeds) && passed(storeEvery) {
 		return true, false

@@ -31,6 +31,8 @@ import (
 const (
 	// Interval is the pause between the rounds of a running stream.
 	Interval = 30 * time.Second
+	// ShortestInterval gives the metadata of a new partition time to spread between two rounds.
+	ShortestInterval = 3 * time.Second
 	// requestTime limits one call to the source, raw or a sink.
 	requestTime = 20 * time.Second
 	// tablesAtOnce is the number of a sink's tables that are read or written concurrently.
@@ -54,7 +56,9 @@ type Options struct {
 	Surveys func() bool
 	// Awaited is zero in a node. In a command, each round reads the tables that are not yet complete through it.
 	Awaited time.Time
-	Log     *slog.Logger
+	// Wake starts the next round of Run early. It may be nil.
+	Wake <-chan struct{}
+	Log  *slog.Logger
 }
 
 // Tracker follows the sinks of one stream. One goroutine uses it. A nil Tracker does nothing.
@@ -84,10 +88,21 @@ func (t *Tracker) Close() {
 	}
 }
 
-// Run does a round after each Interval, until ctx ends.
+// Run does a round after each Interval, until ctx ends. Options.Wake brings two early rounds, because a source may vouch
+// for its position only in the second.
 func (t *Tracker) Run(ctx context.Context) {
-	for t != nil && retry.Sleep(ctx, Interval) == nil {
-		t.Round(ctx)
+	for hurried := false; t != nil && retry.Sleep(ctx, ShortestInterval) == nil; t.Round(ctx) {
+		if hurried {
+			hurried = false
+			continue
+		}
+		select {
+		case <-time.After(Interval - ShortestInterval):
+		case <-t.opt.Wake:
+			hurried = true
+		case <-ctx.Done():
+			return
+		}
 	}
 }
 

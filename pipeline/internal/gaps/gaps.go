@@ -86,6 +86,7 @@ func offsets(all []Gap, sink string) (set record.SpanSet) {
 type Store struct {
 	Bucket objstore.Bucket // raw's
 	Stream string
+	Marked func() // called after a marker was stored; may be nil
 }
 
 const (
@@ -132,6 +133,9 @@ func (s *Store) Load(ctx context.Context) (State, error) {
 func (s *Store) Mark(ctx context.Context, g Gap) error {
 	if s == nil || g.Span.Empty() {
 		return nil
+	}
+	if s.Marked != nil {
+		defer s.Marked()
 	}
 	return s.create(ctx, openFolder+g.name())
 }

@@ -1,7 +1,6 @@
 package verdicts
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -13,21 +12,10 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/audit"
 )
 
-// Reach says which checks an audit has made beyond the rows that Extent.Depth describes. Each includes those before it.
-type Reach int
-
-// The reaches.
-const (
-	Nodes         Reach = iota // the checks of a background audit
-	AllRules                   // also those that only `twgd audit` makes, such as for gaps in raw
-	SourceOffsets              // also the comparison of the source's offsets with raw
-	SourceRecords              // also that of its records
-)
-
 // Extent is how much an audit has checked. Only an audit of at least that extent withdraws its failure.
 type Extent struct {
 	Depth change.Depth
-	Reach Reach
+	Reach change.Reach
 }
 
 func (e Extent) includes(other Extent) bool { return e.Depth >= other.Depth && e.Reach >= other.Reach }
@@ -50,6 +38,9 @@ type Result struct {
 	Extent Extent
 	Whole  bool   // it has left out no offsets
 	Nodes  Extent // what it takes to withdraw the failure of a background audit
+	Entry  *int64 // as in Verdict
+	// Explained counts the faults for which the log has a finding, or which have a marker. They end with those.
+	Explained int
 }
 
 // Record stores the verdicts of a `twgd audit` that began at a time. It needs no lease, and no running node.
@@ -71,13 +62,16 @@ func Record(ctx context.Context, b objstore.Bucket, stream string, r *audit.Repo
 // afterCommand returns the verdict after a `twgd audit`. A pass does not replace the result of a wider or a later audit.
 func (v Verdict) afterCommand(r *audit.Report, began time.Time, result Result) Verdict {
 	next := verdictOf(r, result.Sink)
-	next.At = began.UTC()
+	next.At, next.Entry = began.UTC(), result.Entry
+	next.Faults -= result.Explained
 	extent := result.Extent
 	needed, byCommand := v.Command()
 	if !byCommand {
 		needed = result.Nodes
 	}
 	needed.Depth = min(needed.Depth, result.Nodes.Depth) // no audit looks more closely
+	// The report repeats the findings of the log that it has not disproved, so only other failures must be kept here.
+	failed := v.State == Failed && !(v.OnlyLogged() && result.Entry != nil)
 	// The texts of the command's report may quote keys and values, which a verdict must not store or show.
 	findings := about(r.Findings, result.Sink)
 	incomplete := len(about(r.Unchecked, result.Sink)) > 0 ||
@@ -85,15 +79,21 @@ func (v Verdict) afterCommand(r *audit.Report, began time.Time, result Result) V
 	switch {
 	case len(findings) > 0:
 		next.Reason = summary(findings[0])
-		if !slices.ContainsFunc(findings, escapesNodes) {
-			extent.Reach = Nodes
+		if findings[0].Kind == change.Unrepaired && v.State == Failed {
+			next.Reason = v.Reason
 		}
-		if v.State == Failed {
+		if failed && !extent.includes(needed) {
+			next.Faults = max(next.Faults, v.Faults)
+		}
+		if !slices.ContainsFunc(findings, escapesNodes) {
+			extent.Reach = change.ReachOfNodes
+		}
+		if failed {
 			extent = Extent{max(extent.Depth, needed.Depth), max(extent.Reach, needed.Reach)}
 		}
 	case v.laterThan(began):
 		return v
-	case v.State == Failed && (incomplete || !result.Whole || !extent.includes(needed)):
+	case failed && (incomplete || !result.Whole || !extent.includes(needed)):
 		return v
 	case incomplete:
 		next.Reason = "some checks of `twgd audit` could not run"
@@ -121,13 +121,15 @@ func about(all []audit.Finding, sink string) []audit.Finding {
 // escapesNodes reports whether a background audit can pass although the cause of a finding remains. A backlog does not
 // count, because the status reports it.
 func escapesNodes(f audit.Finding) bool {
-	return !slices.Contains([]string{"damage", "lost", "missing", "waiting", "rows_missing", "rows_extra", "rows_stale", "value",
-		"unreadable", "uncounted", "unrepaired", "sink", "reject_log", "duplicate_log"}, f.Kind)
+	return isFault(f) && !slices.Contains([]string{"damage", "missing", "waiting", "rows_stale", "sink", "reject_log", "duplicate_log"}, f.Kind)
 }
 
 // summary describes a finding without keys or values.
 func summary(f audit.Finding) string {
-	text := cmp.Or(change.Symptom(f.Kind), "a finding of the kind "+f.Kind)
+	text := "a finding of the kind " + f.Kind
+	if change.IsLogged(f.Kind) {
+		text = change.KindOf(f.Kind).Symptom
+	}
 	if f.Topic != "" {
 		text += " in " + f.Topic
 	}
@@ -140,16 +142,9 @@ func summary(f audit.Finding) string {
 	return text
 }
 
-// overlooks reports whether a background audit of a sink may have missed the cause of a failure that `twgd audit` has
-// found. A finding for `twgd apply` stays stored until a repair, or an audit of all rows, withdraws it.
-func (w *Worker) overlooks(ctx context.Context, sink string, v Verdict, began time.Time) (bool, error) {
+// overlooks reports whether a background audit that began at a time may have missed the cause of a failure that
+// `twgd audit` has found.
+func (v Verdict) overlooks(began time.Time) bool {
 	extent, byCommand := v.Command()
-	if v.State != Failed || !byCommand {
-		return false, nil
-	}
-	if extent.Reach > Nodes || v.laterThan(began) {
-		return true, nil
-	}
-	states, err := change.Store{Bucket: w.opt.Bucket, Stream: w.opt.Stream}.Load(ctx, map[string]change.Settings{sink: {}})
-	return len(states[sink].Findings) > 0, err
+	return v.State == Failed && byCommand && (extent.Reach > change.ReachOfNodes && !v.OnlyLogged() || v.laterThan(began))
 }

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/pipeline/audit"
 )
@@ -36,6 +37,11 @@ type Verdict struct {
 	Reason     string    `json:"reason,omitempty"`  // the first finding, or why the sink is unverified
 	Repairable bool      `json:"repairable,omitempty"`
 	Obstacle   string    `json:"obstacle,omitempty"` // why nodes do not repair it
+
+	// Entry is the number of an entry of the log of findings that reflects the audit. It is nil if that was not stored.
+	Entry *int64 `json:"logged,omitempty"`
+	// Faults counts the findings of kinds that the log does not have.
+	Faults int `json:"faults,omitempty"`
 
 	CompletePass time.Time `json:"complete_pass,omitzero"` // as in audit.SinkVerdict
 
@@ -101,6 +107,9 @@ func verdictOf(r *audit.Report, sink string) Verdict {
 			v.State, v.Reason = Failed, f.Text
 		}
 		v.Findings++
+		if isFault(f) {
+			v.Faults++
+		}
 		v.Repairable = v.Repairable || f.Remedy != ""
 	}
 	return v
@@ -108,7 +117,7 @@ func verdictOf(r *audit.Report, sink string) Verdict {
 
 // then returns the verdict after another audit. One that has compared nothing cannot withdraw a failure.
 func (v Verdict) then(next Verdict, compared bool) Verdict {
-	if v.State == Failed && next.State == Unverified && !compared {
+	if v.State == Failed && next.State == Unverified && !compared && !(v.OnlyLogged() && next.Entry != nil) {
 		v.Settled = false
 		return v
 	}
@@ -120,8 +129,14 @@ func (v Verdict) then(next Verdict, compared bool) Verdict {
 	return next
 }
 
-// Damaged reports whether the last audit has found rows that need a repair.
-func (v Verdict) Damaged() bool { return v.State == Failed && v.Repairable }
+// isFault reports whether only the verdict has a finding.
+func isFault(f audit.Finding) bool { return !change.IsLogged(f.Kind) && f.Kind != change.Unrepaired }
+
+// HasUnloggedDamage reports whether the audit has found rows that need a repair, of which the log of findings may not know.
+func (v Verdict) HasUnloggedDamage() bool { return v.State == Failed && v.Repairable && v.Entry == nil }
+
+// OnlyLogged reports whether the audit has failed only because of findings that are in the log. The failure ends with them.
+func (v Verdict) OnlyLogged() bool { return v.State == Failed && v.Entry != nil && v.Faults == 0 }
 
 // Last returns the stored verdict of a sink, or the zero value.
 func Last(ctx context.Context, b objstore.Bucket, stream, sink string) (Verdict, error) {

@@ -33,6 +33,8 @@ type Options struct {
 	Input func(context.Context) (string, error)
 	// Audit audits raw and these sinks, except paused ones. If it is nil, the Worker only reads the verdicts.
 	Audit func(ctx context.Context, sinks []string) (audit.Report, error)
+	// Entry returns the Verdict.Entry of the audit that has just ended. It may be nil.
+	Entry func() *int64
 	// Repair starts repairs, and does not wait for them. It may be nil.
 	Repair func([]Repair)
 }
@@ -121,6 +123,12 @@ func (w *Worker) nextSlot(after time.Time) time.Time {
 		delay += 2 * step
 	}
 	return w.opt.slot(after).Add(delay)
+}
+
+// Load reads the verdicts now.
+func (w *Worker) Load(ctx context.Context) error {
+	_, err := w.load(ctx)
+	return err
 }
 
 func (w *Worker) load(ctx context.Context) (*State, error) {
@@ -248,6 +256,9 @@ func (w *Worker) run(ctx context.Context, subjects []string, input string) (next
 			v = Verdict{State: Unverified, Reason: objstore.Describe(failure)}
 		}
 		v.At, v.Input = next.Attempted, input
+		if failure == nil && w.opt.Entry != nil {
+			v.Entry = w.opt.Entry()
+		}
 		k := sinkVerdict(&report, sink)
 		if sink != Raw && v.State == Verified {
 			v.Pace = old.Pace.after(k.Increment, k.Behind, w.opt.Budget())
@@ -257,10 +268,7 @@ func (w *Worker) run(ctx context.Context, subjects []string, input string) (next
 			return nil, nil, err
 		}
 		repairs = append(repairs, repair...)
-		overlooked, err := w.overlooks(ctx, sink, old, began)
-		if err != nil {
-			return nil, nil, err
-		}
+		overlooked := old.overlooks(began)
 		if overlooked && v.State != Failed {
 			next.Sinks[sink] = old
 			continue
@@ -268,6 +276,7 @@ func (w *Worker) run(ctx context.Context, subjects []string, input string) (next
 		if overlooked {
 			extent, _ := old.Command()
 			v.Input = Extent{change.Values, extent.Reach}.input() // the failure is now that of both audits
+			v.Faults = max(v.Faults, old.Faults)
 		}
 		next.Sinks[sink] = old.then(v, k.Compared > 0)
 	}

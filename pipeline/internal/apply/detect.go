@@ -1,0 +1,160 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/forget"
+	"github.com/stream-arrow/twgd/pipeline/internal/proof"
+	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
+)
+
+// This file turns the inspection that a plan makes into findings, for nodes and for `twgd wait`.
+
+// Detection is the result of Detect.
+type Detection struct {
+	Found []change.Finding
+	// Details describes the damage, and may name files.
+	Details []string
+	// Suspect means that rows may be missing, which only an audit can confirm.
+	Suspect bool
+	// Unchecked says why tables were left out.
+	Unchecked []string
+
+	topics []string // of the damaged tables
+}
+
+// Detect looks for damage in the tables of some topics, without reading their rows. It changes nothing. Damage counts only
+// if a second look confirms it, because maintenance may delete the files of the version that was read.
+func (s *Reader) Detect(ctx context.Context, sink string, selected func(topic string) bool) (Detection, error) {
+	proofs := proof.Store{Bucket: s.Bucket, Stream: s.Config.Name}
+	before, err := proofs.Load(ctx, sink)
+	if err != nil {
+		return Detection{}, err
+	}
+	first, err := s.dryRun().lookForDamage(ctx, sink, selected)
+	if len(first.Found) == 0 || err != nil {
+		return first, err
+	}
+	second, err := s.lookAgain(ctx, sink, first.topics)
+	if err != nil {
+		return Detection{}, err
+	}
+	second.Suspect = second.Suspect || first.Suspect
+	second.Unchecked = append(first.Unchecked, second.Unchecked...)
+	after, err := proofs.Load(ctx, sink)
+	erasing, erasingErr := forget.Pending(ctx, s.Bucket, s.Config.Name)
+	if after.Rewrite != before.Rewrite || erasing {
+		second = Detection{Unchecked: []string{"an apply or an erasure has changed the sink during its inspection"}}
+	}
+	return second, errors.Join(err, erasingErr)
+}
+
+// lookAgain opens raw anew, because retention may have moved since the first look.
+func (s *Reader) lookAgain(ctx context.Context, sink string, topics []string) (_ Detection, err error) {
+	fresh, err := s.Config.Open(ctx)
+	if err != nil {
+		return Detection{}, err
+	}
+	defer func() { err = errors.Join(err, fresh.Close()) }()
+	return fresh.dryRun().lookForDamage(ctx, sink, func(topic string) bool { return slices.Contains(topics, topic) })
+}
+
+func (s *Reader) lookForDamage(ctx context.Context, sink string, selected func(topic string) bool) (d Detection, _ error) {
+	began := time.Now().UTC()
+	r, err := s.newRebuilder(ctx, sink, Request{KeepPlans: true, Spans: rebuild.Offsets{}}, true)
+	if err != nil {
+		return d, err
+	}
+	defer r.close()
+	tables := r.selectTables(selected)
+	if len(tables) == 0 || !r.job.Supported() {
+		return d, nil
+	}
+	if written, err := r.hasWritten(ctx); err != nil || !written && !r.lakeMayHaveRows(ctx) {
+		return d, err
+	}
+	if err := r.prepareInspection(ctx); err != nil {
+		return d, err
+	}
+	r.job.OnlyRepairs = true
+	var written int64
+	allOpen := true
+	for _, t := range r.inspectEach(ctx, tables, &d) {
+		if t.Unfinished {
+			return Detection{Unchecked: []string{"an apply or a rebuild has not finished"}}, nil
+		}
+		d.add(&t, r.job, began)
+		written += t.Written
+		allOpen = allOpen && t.Opened
+	}
+	if allOpen && written > 0 && len(d.Found)+len(d.Unchecked) == 0 {
+		suspicion, err := r.only(tables).suspectEmptiness(ctx, written)
+		d.Suspect = d.Suspect || suspicion != ""
+		if err != nil {
+			d.Unchecked = append(d.Unchecked, ReasonOf(err))
+		}
+	}
+	return d, ctx.Err()
+}
+
+// selectTables returns the tables that have a selected topic. All selected folders of a file sink count as one table.
+func (r *rebuilder) selectTables(selected func(topic string) bool) []rebuild.Table {
+	isSelected := func(p record.Partition) bool { return selected(p.Topic) }
+	tables := r.job.SeparateTables()
+	if tables == nil {
+		tables = []rebuild.Table{{Partitions: slices.Clone(r.partitions)}}
+	}
+	if r.job.Ranges != nil {
+		tables[0].Partitions = slices.DeleteFunc(tables[0].Partitions, func(p record.Partition) bool { return !isSelected(p) })
+	}
+	return slices.DeleteFunc(tables, func(t rebuild.Table) bool { return !slices.ContainsFunc(t.Partitions, isSelected) })
+}
+
+// inspectEach returns the states of the tables that can be inspected, and notes the others in d.
+func (r *rebuilder) inspectEach(ctx context.Context, tables []rebuild.Table, d *Detection) (states []rebuild.TableState) {
+	states, err := r.job.InspectTables(ctx, tables, nil)
+	switch {
+	case err == nil:
+		return states
+	case len(tables) == 1 || ctx.Err() != nil:
+		d.Unchecked = append(d.Unchecked, ReasonOf(err))
+		return nil
+	}
+	half := len(tables) / 2
+	return append(r.inspectEach(ctx, tables[:half], d), r.inspectEach(ctx, tables[half:], d)...)
+}
+
+// add adds the damage of a table. Offsets that a table merely lacks are none, because its lane writes them again.
+func (d *Detection) add(t *rebuild.TableState, j *rebuild.Job, began time.Time) {
+	f := change.Finding{Sink: j.Name, Detector: change.AnInspection, At: began}
+	count := len(d.Found)
+	switch lacksOffsets := t.Opened || t.Missing != nil; {
+	case lacksOffsets && j.Ranges != nil:
+		for _, p := range t.Partitions {
+			for _, span := range t.Missing[p].Spans() {
+				f.Kind, f.Topic, f.Partition, f.Span = change.Lost, p.Topic, &p.Number, &span
+				d.Found = append(d.Found, f)
+			}
+		}
+	case lacksOffsets:
+	case len(t.Damage) > t.Uncertain:
+		f.Kind, f.Depth = change.Unsound, change.Values
+		if t.Name != "" {
+			f.Topic = t.Partitions[0].Topic
+		}
+		d.Found = append(d.Found, f)
+	case len(t.Damage) > 0:
+		d.Suspect = true
+	case t.Refusal != "":
+		d.Unchecked = append(d.Unchecked, t.Refusal)
+	}
+	if len(d.Found) > count {
+		d.Details = append(d.Details, t.Damage...)
+		d.topics = append(d.topics, record.TopicNames(t.Partitions)...)
+	}
+}

@@ -1,0 +1,114 @@
+package findings
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/text/plural"
+	"github.com/stream-arrow/twgd/internal/text/termtext"
+)
+
+// Names has what reports call a sink and its tables.
+type Names struct {
+	Stream, Sink string
+	// TableOf returns the name of a topic's table, or "" if all topics share one.
+	TableOf func(topic string) string
+}
+
+// Describe returns a report for each kind of finding and topic, the worst first.
+func (l List) Describe(names Names) []change.Report {
+	type subject struct {
+		kind, topic string
+		class       change.Class
+	}
+	var reports []change.Report
+	seen := map[subject]bool{}
+	for _, f := range l {
+		if about := (subject{f.Kind, f.Topic, f.Class()}); !seen[about] {
+			seen[about] = true
+			reports = append(reports, describe(f, names))
+		}
+	}
+	return Merge(reports)
+}
+
+// Merge joins what several nodes report. Each knows all findings, but may have read them a little later than another.
+func Merge(reports ...[]change.Report) []change.Report {
+	order := func(a, b change.Report) int {
+		return cmp.Or(cmp.Compare(slices.Index(change.Classes, a.Class), slices.Index(change.Classes, b.Class)),
+			cmp.Compare(a.Sink, b.Sink), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Kind, b.Kind))
+	}
+	all := slices.Concat(reports...)
+	slices.SortStableFunc(all, order)
+	return slices.CompactFunc(all, func(a, b change.Report) bool { return order(a, b) == 0 })
+}
+
+// conditions says what each class means for a table.
+var conditions = map[change.Class]string{change.Damage: "is damaged", change.Loss: "is incomplete", change.Doubt: "may be wrong"}
+
+func describe(f change.Finding, names Names) change.Report {
+	r := change.Report{Class: f.Class(), Kind: f.Kind, Sink: names.Sink, Topic: f.Topic, Detector: cmp.Or(f.Detector, change.AnAudit),
+		Since: cmp.Or(f.First, f.At), Remedy: remedy(f, names.Stream), Repairable: f.Repairable()}
+	place := "sink " + names.Sink
+	if f.Topic != "" {
+		r.Table = names.TableOf(f.Topic)
+	}
+	if r.Table != "" {
+		place = "table " + termtext.Line(r.Table) + " of " + place
+	}
+	r.Text = fmt.Sprintf("%s %s: %s", place, conditions[r.Class], symptom(f))
+	return r
+}
+
+// symptom says what is wrong, and where if that helps with the remedy.
+func symptom(f change.Finding) string {
+	text := change.KindOf(f.Kind).Symptom
+	if f.Count > 0 {
+		text += " (" + plural.Count(f.Count, "row") + ")"
+	}
+	if !f.Repairable() && f.Partition != nil && f.Span != nil {
+		text += fmt.Sprintf(" at offsets %v of %s/%d", *f.Span, termtext.Line(f.Topic), *f.Partition)
+	}
+	return text
+}
+
+// remedy returns the next step. Its last command always ends the finding, if the user has done what precedes it.
+func remedy(f change.Finding, stream string) string {
+	ofStream := " -c FILE --stream " + termtext.ShellWord(stream)
+	accept := "twgd raw accept-gaps" + ofStream
+	if f.Topic != "" {
+		accept += " --topic " + termtext.ShellWord(f.Topic)
+	}
+	if f.Kind == change.Gap {
+		return "to let the table count as complete without them, run `" + accept + "`"
+	}
+	accept = "to accept it as it is, run `" + accept + " --kind " + termtext.ShellWord(f.Kind) + "`"
+	audit := "`" + AuditCommand(f.Depth, f.Reach) + " --stream " + termtext.ShellWord(stream) + "`"
+	kind := change.KindOf(f.Kind)
+	switch {
+	case f.Kind == change.Unlogged:
+		return "to repair it, run `twgd apply" + ofStream + "`, and then `twgd audit --values" + ofStream + "`"
+	case f.Repairable():
+		return "to repair it, run `twgd apply" + ofStream + "`"
+	case kind.Remedy == change.ByBackup && f.Depth == change.Unprovable:
+		return "restore the table from a backup, or have the source send all rows again; afterwards, or " + accept
+	case kind.Remedy == change.ByBackup:
+		return "restore the table from a backup, or set expect_rows_for if you delete old rows on purpose, and run " + audit + "; " + accept
+	case kind.Remedy == change.ByResend:
+		return audit + " names the rows; have the producer send their deletes again, and repeat that audit; " + accept
+	}
+	return audit + " shows the details, and ends the finding if it passes; " + accept
+}
+
+// AuditCommand returns the command for an audit of at least a depth and a reach.
+func AuditCommand(depth change.Depth, reach change.Reach) string {
+	switch {
+	case reach == change.SourceRecords:
+		return "twgd audit --end-to-end -c FILE"
+	case depth > change.Coverage:
+		return "twgd audit --values -c FILE"
+	}
+	return "twgd audit -c FILE"
+}
