@@ -156,6 +156,14 @@ groups:
           summary: The audit of {{ with $labels.sink }}sink {{ . }} of {{ end }}stream {{ $labels.stream }} has failed
           runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdauditfailed
 
+      - alert: TwgdTableFinding
+        expr: max without (instance, pod) (twg_sink_findings) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Sink {{ $labels.sink }} of stream {{ $labels.stream }} has a finding of the class {{ $labels.class }}
+          runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdtablefinding
+
       - alert: TwgdDuplicatesPass
         expr: |
           sum without (instance, pod, reason) (increase(twg_dedup_unchecked_total[1h])) > 0

@@ -152,6 +152,23 @@ tests:
               summary: The audit of stream s has failed
               runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdauditfailed
 
+  - name: A finding alerts while any node knows it, and only with its class
+    interval: 1m
+    input_series:
+      - {series: 'twg_sink_findings{stream="s", sink="db", class="damage", instance="a"}', values: "0x9 1x19 0x10"}
+      - {series: 'twg_sink_findings{stream="s", sink="db", class="damage", instance="b"}', values: "0x40"}
+      - {series: 'twg_sink_findings{stream="s", sink="db", class="doubt", instance="a"}', values: "0x40"}
+    alert_rule_test:
+      - {eval_time: 12m, alertname: TwgdTableFinding, exp_alerts: []}
+      - eval_time: 20m
+        alertname: TwgdTableFinding
+        exp_alerts:
+          - exp_labels: {severity: warning, stream: s, sink: db, class: damage}
+            exp_annotations:
+              summary: Sink db of stream s has a finding of the class damage
+              runbook_url: https://github.com/stream-arrow/twgd/blob/main/docs/production/alerts.md#twgdtablefinding
+      - {eval_time: 35m, alertname: TwgdTableFinding, exp_alerts: []}
+
   - name: Refusals that senders do not retry, from the first one on each node
     interval: 1m
     input_series:

@@ -72,7 +72,7 @@ function showStreams(streams) {
     d.querySelector("summary").replaceChildren(element("b", s.name), ...(several ? verdictLine(s.verdict) : [])); // a single one is told above
     if (!open) return;
     const scrolled = d.querySelector(".tables .scroll")?.scrollLeft;
-    d.querySelector(".now").replaceChildren(flow(s), ...bottleneck(s), ...tableGraph(s), ...completeness(s), ...audits(s), ...misfits(s));
+    d.querySelector(".now").replaceChildren(flow(s), ...bottleneck(s), ...tableGraph(s), ...findings(s), ...completeness(s), ...audits(s), ...misfits(s));
     if (scrolled) d.querySelector(".tables .scroll")?.scrollTo(scrolled, 0);
     showSinkTables(d.querySelector(".by-sink"), s, shownPattern);
     d.querySelector(".detail").replaceChildren(partitions(s), aside(s));

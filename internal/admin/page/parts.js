@@ -26,7 +26,8 @@ function backlog(records, seconds, done) {
 
 const perSecond = (rate) => `${count(Math.round(rate))} records/s`;
 
-const sinkLevel = (k) => k.audit?.state === "failed" ? "bad" : (k.misfits || k.merged_rows || k.audit?.falling_behind) && k.state !== "blocked" ? "warn" : stateLevels[k.state] || "good";
+const findingLevel = (f) => f.class === "doubt" ? "warn" : "bad";
+const sinkLevel = (k) => k.audit?.state === "failed" || k.findings?.some(f => findingLevel(f) === "bad") ? "bad" : (k.findings || k.misfits || k.merged_rows || k.audit?.falling_behind) && k.state !== "blocked" ? "warn" : stateLevels[k.state] || "good";
 const rawLevel = (s) => s.behind_records === null ? "" : s.behind_records > 5 * s.rate ? "work" : "good";
 
 // sinkLines returns the lines below the name of a sink.
@@ -134,6 +135,14 @@ function misfits(s) {
     element("p", "After altering a table: ", "note", element("code", `twgd sink rebuild -c FILE ${s.name}/SINK`))];
   return [element("div", undefined, "misfits", element("h2", title, "warn"), table("Misfits of " + s.name, ["field", "topic", "sink", "outcome", "values"], rows),
     ...remedies)];
+}
+
+// findings lists what is known to be wrong with the tables of a stream, the first few of each sink.
+function findings(s) {
+  const most = 10;
+  return s.sinks.flatMap(({name, findings = []}) => [
+    ...findings.slice(0, most).map(f => element("p", `${f.text}; ${f.remedy}`, findingLevel(f))),
+    ...findings.length > most ? [element("p", `Sink ${name} has ${count(findings.length - most)} more findings.`, "note")] : []]);
 }
 
 // audits returns the results of the last audit that say more than fits the box of a sink.

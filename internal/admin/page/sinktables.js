@@ -41,12 +41,12 @@ function newSinkTables(sink) {
 
 // tableRows returns the row of a table, and another one if it has a problem.
 function tableRows(t) {
-  const level = t.state === "unknown" ? "warn" : stateLevels[t.state];
+  const level = t.damaged ? "bad" : t.state === "unknown" ? "warn" : stateLevels[t.state];
   const commit = element("td", t.last_commit_s === null ? "none seen" : `${duration(t.last_commit_s)} ago`, "number");
   if (t.last_commit_s === null) commit.title = "No node has committed to this table since it started to fill it.";
   const complete = element("td", t.complete_through ? utcTime(t.complete_through) : "-", isLate(t) ? "number warn" : "number");
   complete.title = t.complete_held_by || "";
-  const row = element("tr", undefined, undefined, element("td", t.name), element("td", t.state, level),
+  const row = element("tr", undefined, undefined, element("td", t.name), element("td", t.damaged ? "damaged" : t.state, level),
     element("td", count(t.behind_records), "number"), element("td", duration(t.behind_s), "number"), commit, complete);
   if (!t.last_error) return [row];
   const problem = element("td", (t.summary || t.last_error) + (t.for_s === undefined ? "" : ` (for ${duration(t.for_s)})`), "problem");
@@ -73,7 +73,7 @@ function showSinkTables(place, s, pattern) {
     const section = gone.get(name) || place.appendChild(newSinkTables(name));
     gone.delete(name);
     const totals = tableStates.filter(state => tables.states[state]).map(state => `${count(tables.states[state])} ${state}`);
-    section.querySelector("h2").textContent = `Sink ${name}: ${count(tables.count)} ${tables.count === 1 ? "table" : "tables"} (${totals.join(", ")})`;
+    section.querySelector("h2").textContent = `Sink ${name}: ${count(tables.count)} ${tables.count === 1 ? "table" : "tables"} (${totals.join(", ")}${tables.damaged ? `; ${count(tables.damaged)} damaged` : ""})`;
     const button = section.querySelector("button");
     button.textContent = pattern === "" ? "Show all" : "Show the worst";
     button.hidden = pattern === "" && tables.omitted === 0;

@@ -35,6 +35,9 @@ func completenessLines(s *pipeline.Status, now time.Time) (lines []string) {
 		if now.Sub(c.Through) < lateAfter {
 			c.HeldBy = ""
 		}
+		if slices.ContainsFunc(k.Findings, isDamage) && !c.Unsupported { // which have their own lines
+			c.HeldBy = "a table is damaged"
+		}
 		if !c.Unsupported && (!c.Through.IsZero() || c.HeldBy != "") {
 			lines = append(lines, k.Name+": "+describeCompleteness(c))
 		}

@@ -36,6 +36,9 @@ func runOnce(cmd *cobra.Command, cfg *nodeconfig.Config, o node.Options, strict 
 	if err := errors.Join(loads.Failures...); err != nil {
 		return exit.With(exit.Failed, err)
 	}
+	if strict && slices.ContainsFunc(loads.Progress, func(p pipeline.LoadProgress) bool { return len(p.Findings) > 0 }) {
+		return exit.With(exit.Audit, errors.New("--strict: a table has an open finding; the new records are loaded"))
+	}
 	if strict && slices.ContainsFunc(loads.Progress, func(p pipeline.LoadProgress) bool { return !p.Clean() }) {
 		return exit.With(exit.Audit, errors.New("--strict: this run has rejected, merged, skipped or misfitted some of its input, or a query names a field that never arrived; the rest is loaded"))
 	}
@@ -46,7 +49,7 @@ func runOnce(cmd *cobra.Command, cfg *nodeconfig.Config, o node.Options, strict 
 func writeLoads(to io.Writer, results []pipeline.LoadProgress, failures []error) error {
 	for i, p := range results {
 		text := fmt.Sprintf("%s: loaded %s", p.Stream, plural.Count(p.Records, "new record"))
-		if len(p.Sinks) > 0 && failures[i] == nil {
+		if len(p.Sinks) > 0 && failures[i] == nil && !slices.ContainsFunc(p.Findings, isDamage) {
 			text += "; all sinks are up to date"
 			if p.Rejected > 0 {
 				text += fmt.Sprintf(", but have rejected %s so far (see `twgd quarantine cat`)", plural.Count(p.Rejected, "record"))
@@ -92,6 +95,7 @@ func loadDetails(p pipeline.LoadProgress) (lines []string) {
 	if p.Gaps > 0 {
 		lines = append(lines, plural.Count(p.Gaps, "gap")+" recorded: some records were not loaded (see `twgd audit`)")
 	}
+	lines = append(lines, findingLines(p.Findings)...)
 	if p.ErasureOpen {
 		lines = append(lines, "an erasure request is still open, and a later run continues it (see `twgd forget`)")
 	}

@@ -28,12 +28,12 @@ func (prog *Program) planCommand() *cobra.Command {
 		Use: "plan -c FILE [--check]", Short: "Show what it takes for existing tables to follow the configuration",
 		Long: "Compares the configuration with the stored state, the destinations and the findings of audits, and tries\n" +
 			"each edit on a sample of raw. It changes nothing. Example values are shown only on a terminal.\n\n" +
-			"Exit codes: 0 the configuration can be applied, 5 it cannot. With --check, 3 if steps are pending.",
+			"Exit codes: 0 the configuration can be applied, 5 it cannot. With --check, 3 if steps are pending or a table is damaged.",
 		Example: "  twgd plan\n  twgd plan -c twgd.yaml --check -o json",
 		Args:    usage(cobra.NoArgs),
 	}
 	c := prog.newPlanning(cmd)
-	check := cmd.Flags().Bool("check", false, "exit with code 3 if steps are pending")
+	check := cmd.Flags().Bool("check", false, "exit with code 3 if steps are pending or a table is damaged")
 	cmd.RunE = c.with(func(r *planReport) error {
 		if err := show(cmd, r, func(to io.Writer) error { return r.write(to, c.applyLine(), c.showsValues()) }); err != nil {
 			return err
@@ -43,6 +43,8 @@ func (prog *Program) planCommand() *cobra.Command {
 			return exit.With(exit.Refused, errors.New("the configuration cannot be applied"))
 		case *check && r.Pending+len(r.NodeProblems)+len(r.Unreachable)+len(r.Unfinished) > 0:
 			return exit.With(exit.Audit, errors.New("--check: steps are pending"))
+		case *check && r.hasDamage():
+			return exit.With(exit.Audit, errors.New("--check: a table is damaged"))
 		}
 		return nil
 	})

@@ -45,6 +45,16 @@ func (r *planReport) count() {
 	}
 }
 
+// hasDamage reports whether a table is known to be damaged.
+func (r *planReport) hasDamage() bool {
+	return slices.ContainsFunc(r.Streams, func(p *change.Plan) bool { return slices.ContainsFunc(p.Findings, isDamage) })
+}
+
+// unplanned returns the findings that no step repairs. The others are among the reasons of their steps.
+func unplanned(p *change.Plan) []change.Report {
+	return slices.DeleteFunc(slices.Clone(p.Findings), func(f change.Report) bool { return f.Repairable })
+}
+
 // add replaces the steps that have not run with those of a later plan.
 func (r *planReport) add(later *planReport) {
 	for _, p := range later.Streams {
@@ -70,7 +80,7 @@ func (r *planReport) write(to io.Writer, command string, showValues bool) error 
 		lines("", "nodes", "  ~ reload "+strings.Join(r.Reload, ", "))
 	}
 	for _, p := range r.Streams {
-		if len(p.Steps)+len(p.Notes) > 0 {
+		if len(p.Steps)+len(p.Notes)+len(p.Findings) > 0 {
 			lines("stream ", p.Stream)
 		}
 		for _, s := range p.Steps {
@@ -85,6 +95,7 @@ func (r *planReport) write(to io.Writer, command string, showValues bool) error 
 			lines("      loss: ", s.Loss...)
 			lines("      refused: ", s.Blocked)
 		}
+		lines("  ", findingLines(unplanned(p))...)
 		lines("  note: ", p.Notes...)
 		if p.Preliminary() {
 			lines("  ", "The sinks are planned after that.")
@@ -120,6 +131,8 @@ func (r *planReport) write(to io.Writer, command string, showValues bool) error 
 		lines("", steps+". Rows may be wrong or missing afterwards, as the warnings above explain."+ifAccepted)
 	case r.Pending > 0:
 		lines("", steps+". No data will be lost."+next)
+	case r.hasDamage():
+		lines("", "No step is pending, but a table is damaged in a way that raw cannot repair.")
 	case len(r.NodeProblems)+len(r.Unreachable)+len(r.Unfinished) > 0:
 		lines("", "The configuration may not be in effect on all nodes.")
 	case r.has(func(s change.Step) bool { return s.Kind == change.Keep }):

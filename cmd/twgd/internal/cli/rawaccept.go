@@ -2,11 +2,15 @@ package cli
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
+	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/text/termtext"
 	"github.com/stream-arrow/twgd/pipeline"
@@ -14,12 +18,20 @@ import (
 
 func (prog *Program) rawAcceptGapsCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "accept-gaps -c FILE", Short: "Let tables count as complete although records were lost",
+		Use: "accept-gaps -c FILE", Short: "Let tables count as complete although records or rows were lost",
 		Long: "A loss of records holds back the time through which its topic's tables are complete, and with it `twgd wait`.\n" +
-			"This command accepts the losses that have been recorded so far. It changes no record, and audits still list them.",
+			"This command accepts the losses that have been recorded so far. It changes no record, and audits still list them.\n" +
+			"With --kind, it accepts the findings of that kind instead, unless `twgd apply` can repair them.",
 		Example: "  twgd raw accept-gaps -c twgd.yaml --stream orders --topic orders",
 	}
-	return prog.readingRecords(cmd, func(cmd *cobra.Command, s *pipeline.RawReader, partitions []record.Partition) error {
+	kind := cmd.Flags().String("kind", change.Gap, "accept the findings of this `kind`, which `twgd status` and `twgd plan` name")
+	return prog.reading(cmd, func(cmd *cobra.Command, s *pipeline.RawReader, partitions []record.Partition) error {
+		if *kind != change.Gap {
+			return acceptFindings(cmd, s, *kind)
+		}
+		if err := s.Config.NeedsRaw(); err != nil {
+			return exit.With(exit.Usage, err)
+		}
 		accepted, err := s.AcceptGaps(cmd.Context(), partitions)
 		shown := show(cmd, append([]pipeline.AcceptedGap{}, accepted...), func(to io.Writer) error {
 			for _, g := range accepted {
@@ -35,5 +47,26 @@ func (prog *Program) rawAcceptGapsCommand() *cobra.Command {
 			return nil
 		})
 		return cmp.Or(err, shown)
+	})
+}
+
+func acceptFindings(cmd *cobra.Command, s *pipeline.RawReader, kind string) error {
+	if cmd.Flags().Changed("partition") {
+		return exit.With(exit.Usage, errors.New("--kind accepts the findings of whole topics; omit --partition"))
+	}
+	accepted, err := s.AcceptFindings(cmd.Context(), kind, cmd.Flag("topic").Value.String())
+	if errors.As(err, new(*pipeline.RequestError)) {
+		return exit.With(exit.Usage, errors.New(nodeconfig.CompleteHints(err.Error(), cmd.Flag("config").Value.String())))
+	} else if err != nil {
+		return err
+	}
+	return show(cmd, append([]pipeline.Finding{}, accepted...), func(to io.Writer) error {
+		for _, f := range accepted {
+			fmt.Fprintln(to, "accepted:", termtext.Line(f.Text))
+		}
+		if len(accepted) == 0 {
+			fmt.Fprintln(to, "no finding of that kind is open")
+		}
+		return nil
 	})
 }

@@ -46,7 +46,19 @@ func tableTotals(t *pipeline.SinkTables) string {
 			each = append(each, fmt.Sprintf("%d %s", n, state))
 		}
 	}
-	return plural.Count(t.Count, "table") + because(strings.Join(each, ", "))
+	text := plural.Count(t.Count, "table") + because(strings.Join(each, ", "))
+	if t.Damaged > 0 {
+		text += fmt.Sprintf("; %d damaged", t.Damaged)
+	}
+	return text
+}
+
+// tableState is the cell of a table's state in a list. A damaged table may still take rows.
+func tableState(t *pipeline.SinkTable) string {
+	if t.Damaged {
+		return "damaged"
+	}
+	return t.State
 }
 
 // unlistedTables explains the tables that a list leaves out. It is empty if there are none.
@@ -90,7 +102,7 @@ func writeSinkTables(to io.Writer, s *pipeline.Status, pattern string) error {
 			fmt.Fprintln(w, "    table\tstate\tbehind\tdelay\tlast commit\tcomplete through")
 		}
 		for _, t := range k.Tables.Listed {
-			fmt.Fprintf(w, "    %s\t%s\t%s\t%s\t%s\t%s\n", termtext.Line(t.Name), t.State, t.Behind, duration(t.Delay), lastCommit(&t), completeThrough(&t))
+			fmt.Fprintf(w, "    %s\t%s\t%s\t%s\t%s\t%s\n", termtext.Line(t.Name), tableState(&t), t.Behind, duration(t.Delay), lastCommit(&t), completeThrough(&t))
 		}
 		if err := w.Flush(); err != nil {
 			return err

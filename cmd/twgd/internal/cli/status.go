@@ -297,6 +297,10 @@ func writeSinkStates(to io.Writer, s *pipeline.Status) error {
 		for _, warning := range k.Warnings {
 			fmt.Fprintf(to, "  %s: %s\n", k.Name, termtext.Line(warning))
 		}
+		inHeadline := func(f pipeline.Finding) bool { return strings.Contains(s.Verdict.Text, f.Text) }
+		for _, line := range findingLines(slices.DeleteFunc(slices.Clone(k.Findings), inHeadline)) {
+			fmt.Fprintln(to, " ", line)
+		}
 		if k.Merged > 0 {
 			fmt.Fprintf(to, "  %s: %s\n", k.Name, merged.Describe(k.Merged))
 		}

@@ -1,21 +1,19 @@
 package cli
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
-	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/internal/admin"
 	"github.com/stream-arrow/twgd/internal/config"
-	"github.com/stream-arrow/twgd/internal/process/retry"
+	"github.com/stream-arrow/twgd/internal/text/plural"
 	"github.com/stream-arrow/twgd/internal/text/termtext"
 	"github.com/stream-arrow/twgd/pipeline"
 )
@@ -27,9 +25,10 @@ type waitTarget struct {
 	Topic    string    `json:"topic,omitempty"`
 	Wanted   time.Time `json:"through"`
 	Complete bool      `json:"complete"`
-	pipeline.Completeness
+	pipeline.WaitResult
 
-	deadline time.Time
+	deadline   time.Time
+	maxRejects int64 // negative for any number
 }
 
 func (t *waitTarget) String() string {
@@ -42,10 +41,12 @@ func (t *waitTarget) String() string {
 func (prog *Program) waitCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "wait -c FILE STREAM/SINK --through TIME", Short: "Wait until a sink has every record that the source had at a time",
-		Long: "Exits with 0 once the sink's tables are complete through TIME, with 3 at the timeout, and with 2 if the source or\n" +
-			"the sink has no such time. A date means the start of that day in UTC, so today's date waits for all of yesterday.\n" +
+		Long: "Exits with 0 once the sink's tables are complete through TIME, with 3 at the timeout or above --max-rejects, and with 2\n" +
+			"if the source or the sink has no such time. A date means the start of that day in UTC, so today's date waits\n" +
+			"for all of yesterday. " +
 			"TIME is when records arrived in the source, and not a timestamp that they contain.\n" +
-			"The command compares offsets, and reads no rows. It notices deleted rows or files only after an audit has found them.",
+			"The command compares offsets, and then looks for missing files and emptied tables. A damaged table is never complete.\n" +
+			"Only an audit finds single rows that were deleted or changed.",
 		Example: "  twgd wait -c twgd.yaml orders/lake --through 2027-01-01\n  twgd wait orders/lake --url http://twgd-0:7480 --through 2027-01-01T06:00:00+01:00 --timeout 2h",
 		Args:    usage(cobra.ExactArgs(1)),
 	}
@@ -53,17 +54,19 @@ func (prog *Program) waitCommand() *cobra.Command {
 	through := f.String("through", "", "a date, a `time` such as 2027-01-01T06:00:00Z, or now")
 	topic := f.String("topic", "", "wait for this topic only")
 	timeout := f.String("timeout", "30m", "give up after this `duration`; 0s checks once")
+	maxRejects := f.Int64("max-rejects", -1, "fail if the sink has rejected more than this `number` of records that it still lacks; -1 allows any")
 	address := f.String("url", "", "ask the HTTP port of a node on another machine, with the password in $"+admin.PasswordVariable)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		target, err := newWaitTarget(args[0], *topic, *through, *timeout)
 		if err != nil {
 			return exit.With(exit.Usage, fmt.Errorf("%w; see `%s --help`", err, cmd.CommandPath()))
 		}
-		report := waitProgress(cmd.ErrOrStderr(), target)
+		target.maxRejects = *maxRejects
+		report := waitProgress(withHints(cmd, cmd.ErrOrStderr()), target)
 		if f.Changed("url") {
-			target.Completeness, err = awaitRemote(cmd.Context(), *address, target, report)
+			target.WaitResult, err = awaitRemote(cmd.Context(), *address, target, report)
 		} else {
-			target.Completeness, err = prog.awaitTables(cmd, *file, target, report)
+			target.WaitResult, err = prog.awaitTables(cmd, *file, target, report)
 		}
 		if err != nil {
 			return err
@@ -142,93 +145,53 @@ func showWaitResult(cmd *cobra.Command, t *waitTarget) error {
 		if !t.Complete {
 			return nil
 		}
-		_, err := fmt.Fprintf(to, "%v is %s\n", t, describeCompleteness(t.Completeness))
+		_, err := fmt.Fprintf(to, "%v is %s\n", t, strings.Join(append([]string{describeCompleteness(t.Completeness)}, t.caveats()...), "\n  "))
 		return err
 	})
-	if err != nil || t.Complete {
-		return err
+	if failure := t.failure(); err == nil && failure != "" {
+		return exit.With(exit.Audit, errors.New(nodeconfig.CompleteHints(failure, cmd.Flag("config").Value.String())))
 	}
-	return exit.With(exit.Audit, fmt.Errorf("timed out waiting until %v is complete through %s; %s", t, t.Wanted.Format(time.RFC3339), t.describe(t.Completeness)))
+	return err
+}
+
+// caveats returns the lines about what complete tables lack nevertheless.
+func (t *waitTarget) caveats() (lines []string) {
+	if t.Rejected != nil && *t.Rejected > 0 {
+		lines = append(lines, "warning: "+t.describeRejects())
+	}
+	for _, f := range t.Findings {
+		lines = append(lines, "warning: "+termtext.Line(f.String()))
+	}
+	for _, text := range t.NotChecked {
+		lines = append(lines, "not checked: "+termtext.Line(text))
+	}
+	return lines
+}
+
+func (t *waitTarget) describeRejects() string {
+	return fmt.Sprintf("it lacks %s; `twgd quarantine causes -c FILE --stream %s` shows why", plural.Count(*t.Rejected, "rejected record"), termtext.ShellWord(t.Stream))
+}
+
+// failure says why the command fails, or returns "".
+func (t *waitTarget) failure() string {
+	switch {
+	case !t.Complete:
+		return fmt.Sprintf("timed out waiting until %v is complete through %s; %s", t, t.Wanted.Format(time.RFC3339), t.describe(t.Completeness))
+	case t.maxRejects < 0:
+	case t.Rejected == nil:
+		return "--max-rejects: the rejected records could not be counted"
+	case *t.Rejected > t.maxRejects:
+		return fmt.Sprintf("--max-rejects %d: %s", t.maxRejects, t.describeRejects())
+	}
+	return ""
 }
 
 // awaitTables reads the source, raw and the tables itself.
-func (prog *Program) awaitTables(cmd *cobra.Command, file string, t *waitTarget, report func(pipeline.Completeness)) (_ pipeline.Completeness, err error) {
+func (prog *Program) awaitTables(cmd *cobra.Command, file string, t *waitTarget, report func(pipeline.Completeness)) (_ pipeline.WaitResult, err error) {
 	_, s, err := prog.openRawOfSink(cmd, file, t.Stream, t.Sink)
 	if err != nil {
-		return pipeline.Completeness{}, err
+		return pipeline.WaitResult{}, err
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
-	return s.AwaitComplete(cmd.Context(), pipeline.WaitRequest{Sink: s.Config.SinkID(t.Sink), Topic: t.Topic, Through: t.Wanted, Deadline: t.deadline}, report)
-}
-
-// remoteWaitInterval is the pause between the requests to a node, each of which asks all nodes of its cluster.
-const remoteWaitInterval = 5 * time.Second
-
-// awaitRemote polls the status of a node. It keeps waiting while the node is unreachable, as during a restart.
-func awaitRemote(ctx context.Context, address string, t *waitTarget, report func(pipeline.Completeness)) (pipeline.Completeness, error) {
-	client, err := admin.Remote(address)
-	if err != nil {
-		return pipeline.Completeness{}, exit.With(exit.Usage, fmt.Errorf("--url: %w", err))
-	}
-	for {
-		c, err := askCompleteness(ctx, client, t)
-		if err != nil || c.Unsupported || !c.Through.Before(t.Wanted) || !time.Now().Before(t.deadline) {
-			return c, err
-		}
-		report(c)
-		if err := retry.Sleep(ctx, min(remoteWaitInterval, time.Until(t.deadline))); err != nil {
-			return c, err
-		}
-	}
-}
-
-// askCompleteness returns an error only if waiting cannot help.
-func askCompleteness(ctx context.Context, client *admin.Client, t *waitTarget) (none pipeline.Completeness, _ error) {
-	ctx, cancel := context.WithTimeout(ctx, answerFor)
-	defer cancel()
-	pattern := ""
-	if t.Topic != "" {
-		pattern = "*"
-	}
-	overview, _, err := get[node.Overview](ctx, client, overviewWith(pattern))
-	if errors.Is(err, admin.ErrPassword) {
-		return none, err
-	} else if err != nil {
-		return pipeline.Completeness{HeldBy: err.Error()}, nil
-	}
-	for _, stream := range overview.Streams {
-		for i := range stream.Sinks {
-			if k := &stream.Sinks[i]; stream.Name == t.Stream && k.Name == t.Sink {
-				return completenessOf(&stream, k, t.Topic), nil
-			}
-		}
-	}
-	return none, exit.With(exit.Usage, fmt.Errorf("the node has no sink %s/%s; `twgd status --url` lists its streams and sinks", t.Stream, t.Sink))
-}
-
-// completenessOf returns that of a topic's table, or of the whole sink if topic is empty.
-func completenessOf(stream *pipeline.Status, k *pipeline.SinkStatus, topic string) pipeline.Completeness {
-	c := k.Completeness
-	if topic != "" && !c.Unsupported {
-		c = topicCompleteness(stream, k, topic)
-	}
-	if c.HeldBy == "" && c.Through.IsZero() {
-		c.HeldBy = "no node reports a time yet; that takes a minute after a start, and needs twgd 0.6.0"
-	} else if c.HeldBy == "" {
-		c.HeldBy = "the nodes advance it twice a minute"
-	}
-	return c
-}
-
-func topicCompleteness(stream *pipeline.Status, k *pipeline.SinkStatus, topic string) pipeline.Completeness {
-	if k.Tables != nil {
-		for _, table := range k.Tables.Listed {
-			if slices.Contains(table.Topics, topic) {
-				return table.Completeness
-			}
-		}
-	} else if slices.ContainsFunc(stream.Partitions, func(p pipeline.PartitionStatus) bool { return p.Topic == topic }) {
-		return k.Completeness
-	}
-	return pipeline.Completeness{HeldBy: "no node reports on a topic " + topic}
+	return s.Await(cmd.Context(), pipeline.WaitRequest{Sink: s.Config.SinkID(t.Sink), Topic: t.Topic, Through: t.Wanted, Deadline: t.deadline}, report)
 }

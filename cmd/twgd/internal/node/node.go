@@ -164,7 +164,7 @@ func (n *Node) listen() (_ *admin.Server, err error) {
 	metrics.MustRegister(namedMetrics{n})
 	o := admin.Options{
 		DataDir: c.DataDir, Live: n.Live, Ready: n.Ready, Listening: n.listening, Views: map[string]admin.View{
-			"status": n.statusView, "overview": n.overview, "history": n.allHistory, "events": n.allEvents},
+			"status": n.statusView, "overview": n.overview, "history": n.allHistory, "events": n.allEvents, "review": n.review},
 		Metrics: promhttp.HandlerFor(metrics, promhttp.HandlerOpts{}), Commands: n.commands(), Grace: 2 * time.Second, Log: n.log,
 		Socket: n.options.Socket,
 	}
