@@ -1,0 +1,171 @@
+package cli
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/change/standing"
+	"github.com/stream-arrow/twgd/internal/objstore"
+)
+
+var (
+	lakes     = []string{"iceberg", "delta"}
+	fileSinks = []string{"iceberg", "delta", "parquet"}
+	allSinks  = []string{"iceberg", "delta", "parquet", "postgres"}
+)
+
+// accidents has at least one for each kind of finding. Those that do not depend on the sink happen to only one kind.
+var accidents = []accident{
+	{name: "an audit misses a data file", sinks: lakes, kind: "unreadable", class: damage, happen: then(deleteFile, audits(""))},
+	{name: "an audit misses a file", sinks: []string{"parquet"}, kind: "lost", class: damage, quick: true, happen: then(loadMore, deleteFile, audits(""))},
+	{name: "a wait misses a data file", sinks: lakes, kind: "unsound", class: damage, quick: true, happen: then(deleteFile, waits)},
+	{name: "a wait misses a file", sinks: []string{"parquet"}, kind: "lost", class: damage, happen: then(loadMore, deleteFile, waits)},
+	{name: "a remote wait misses a data file", sinks: []string{"delta"}, kind: "unsound", class: damage, happen: deleteFileBesideANode},
+	{name: "compaction misses a data file", sinks: lakes, kind: "unsound", class: damage, prepare: commitsOften, happen: then(deleteFile, writesUntilAFinding)},
+	{name: "a file is overwritten", sinks: []string{"parquet"}, kind: "unreadable", class: damage, happen: then(overwriteFile, audits("--values"))},
+	{name: "a file cannot be counted", sinks: []string{"parquet"}, kind: "uncounted", class: damage, happen: then(overwriteFile, audits("--rows"))},
+
+	{name: "a value is changed", sinks: []string{"postgres"}, kind: "value", class: damage, happen: then(executes("UPDATE hit SET id = -id"), audits("--values"))},
+	{name: "a row is deleted", sinks: []string{"postgres"}, kind: "rows_missing", class: damage, happen: then(executes("DELETE FROM hit WHERE id = 2"), audits("--rows"))},
+	{name: "a table is truncated", sinks: []string{"postgres"}, kind: "rows_missing", class: damage, happen: then(executes("TRUNCATE hit"), waits)},
+	{name: "a table is dropped", sinks: []string{"postgres"}, kind: "unsound", class: damage, happen: then(executes("DROP TABLE hit"), audits(""))},
+
+	{name: "old rows are lost and restored", sinks: []string{"parquet"}, kind: "old_rows_missing", class: damage,
+		happen: then((*damageLab).expireRaw, moveFileAway, audits("--rows")), correct: moveFileBack},
+	{name: "old rows are lost for good", sinks: []string{"postgres"}, kind: "old_rows_missing", class: damage, accepted: true,
+		happen: then((*damageLab).expireRaw, executes("DELETE FROM hit WHERE id = 1"), audits("--rows"))},
+	{name: "the source deletes unread records", sinks: allSinks, kind: "gap", class: loss, accepted: true, happen: loseRecords},
+
+	// The audit's own tests provoke the following kinds. Here they are only written to the log.
+	{name: "a row is doubled", sinks: []string{"delta"}, kind: "rows_extra", class: damage, happen: logs("rows_extra", change.Values)},
+	{name: "raw lacks a record", sinks: []string{"delta"}, kind: "source_missing", class: damage, happen: logsOfSource("source_missing")},
+	{name: "raw has a changed record", sinks: []string{"delta"}, kind: "source_changed", class: damage, accepted: true, happen: logsOfSource("source_changed")},
+	{name: "raw has a further record", sinks: []string{"delta"}, kind: "source_extra", class: damage, happen: logsOfSource("source_extra")},
+	{name: "a later release finds something", sinks: []string{"delta"}, kind: "novel", class: damage, happen: logs("novel", change.Values)},
+
+	{name: "the log of findings is corrupt", sinks: []string{"delta"}, kind: "findings_corrupt", class: damage, bothTables: true, happen: then(corruptLog, audits(""))},
+	{name: "an earlier release fails an audit", sinks: []string{"delta"}, kind: "audit_failed", class: damage, bothTables: true, unplanned: true, happen: storeEarlierVerdict},
+}
+
+// then returns the steps as one.
+func then(steps ...func(*damageLab)) func(*damageLab) {
+	return func(l *damageLab) {
+		for _, step := range steps {
+			step(l)
+		}
+	}
+}
+
+func audits(flags string) func(*damageLab) {
+	return func(l *damageLab) { l.run(exit.Audit, "audit "+flags) }
+}
+
+func waits(l *damageLab) {
+	l.run(exit.Audit, waitLine(hit, l.through), "is damaged", "twgd apply -c "+l.file)
+}
+
+func executes(statement string) func(*damageLab) { return func(l *damageLab) { l.exec(statement) } }
+
+func loadMore(l *damageLab) { l.load() }
+
+func deleteFile(l *damageLab) { l.must(os.Remove(l.oldestFile())) }
+
+// overwriteFile keeps the size of a file, so that no listing shows the damage.
+func overwriteFile(l *damageLab) {
+	text, err := os.ReadFile(l.oldestFile())
+	l.must(err)
+	l.must(os.WriteFile(l.oldestFile(), bytes.Repeat([]byte("x"), len(text)), 0o644))
+}
+
+func moveFileAway(l *damageLab) {
+	l.must(os.WriteFile(l.dir+"/backup.path", []byte(l.oldestFile()), 0o644))
+	l.must(os.Rename(l.oldestFile(), l.dir+"/backup"))
+}
+
+func moveFileBack(l *damageLab) {
+	path, err := os.ReadFile(l.dir + "/backup.path")
+	l.must(err)
+	l.must(os.Rename(l.dir+"/backup", string(path)))
+}
+
+func deleteFileBesideANode(l *damageLab) {
+	defer l.start(l.file)()
+	l.until("the node listens", func() bool { return l.node.Address() != "" })
+	deleteFile(l)
+	l.until("the node knows a time", func() bool { return !l.status().Sinks[0].Through.IsZero() })
+	l.wants(exit.Audit, []string{"is damaged"}, "wait", "s/db", "--timeout", "0s", "--through", l.through.Format(time.RFC3339), "--url", "http://"+l.node.Address())
+	l.until("the node has withdrawn the time", func() bool { return l.storedTime(hit).IsZero() })
+}
+
+func commitsOften(l *damageLab) { l.options = ", roll: {age: 1s}" }
+
+// writesUntilAFinding lets a node commit until its compaction reads the old files.
+func writesUntilAFinding(l *damageLab) {
+	defer l.start(l.file)()
+	l.until("the headline reports damage", func() bool {
+		l.send(hit)
+		time.Sleep(250 * time.Millisecond)
+		return l.status().Verdict.Level == "bad"
+	})
+	l.until("the node has withdrawn the time", func() bool { return l.storedTime(hit).IsZero() })
+}
+
+func loseRecords(l *damageLab) {
+	l.send(hit, hit, hit)
+	var before kadm.Offsets
+	before.AddOffset(hit, 0, 4, -1)
+	_, err := kadm.NewClient(l.client).DeleteRecords(l.Context(), before)
+	l.must(err)
+	l.run(exit.Done, "run --once", "records are lost")
+}
+
+func (l *damageLab) writeBesideRaw(name, text string) {
+	path := filepath.Join(l.dir, "raw/s", name)
+	l.must(os.MkdirAll(filepath.Dir(path), 0o755))
+	l.must(os.WriteFile(path, []byte(text), 0o644))
+}
+
+func corruptLog(l *damageLab) {
+	l.writeBesideRaw("_standing/9223372036854775806.json", `{"version":1,"find`)
+}
+
+// storeEarlierVerdict stores a failure as release 0.6.0 does.
+func storeEarlierVerdict(l *damageLab) {
+	l.writeBesideRaw("_audit/verdicts.json", fmt.Sprintf(`{"version":1,"sinks":{"db":{"state":"failed","at":%q,"findings":1,"repairable":true,"input":"command 2 1"}}}`,
+		time.Now().Add(-time.Minute).UTC().Format(time.RFC3339)))
+}
+
+// logs stores a finding, which a plain audit then repeats.
+func logs(kind string, depth change.Depth) func(*damageLab) {
+	return then(func(l *damageLab) { l.logFinding(change.Finding{Kind: kind, Sink: "db", Depth: depth}) }, audits(""))
+}
+
+func logsOfSource(kind string) func(*damageLab) {
+	return then(func(l *damageLab) { l.logFinding(change.Finding{Kind: kind, Reach: change.SourceRecords}) }, audits(""))
+}
+
+func (l *damageLab) logFinding(f change.Finding) {
+	bucket, err := objstore.Open(l.Context(), "file://"+l.dir+"/raw", objstore.Options{})
+	l.must(err)
+	defer bucket.Close()
+	f.Topic, f.At = hit, time.Now()
+	_, err = standing.Store{Bucket: bucket, Stream: "s", Sinks: []string{"db"}}.Record(l.Context(), standing.Check{Found: []change.Finding{f}})
+	l.must(err)
+}
+
+func TestEveryKindOfFindingHasAnAccident(t *testing.T) {
+	for kind := range change.Kinds {
+		if !slices.ContainsFunc(accidents, func(a accident) bool { return a.kind == kind }) {
+			t.Errorf("no accident provokes the kind %s", kind)
+		}
+	}
+}
