@@ -111,6 +111,7 @@ type SinkConfig struct {
 type QuarantineConfig struct {
 	To     config.Location `yaml:"to" pernode:"true" auto:"the folder quarantine in node.data_dir" example:"file:///var/lib/twgd/quarantine" doc:"A directory or a bucket, as in raw.to."`
 	Budget config.Size     `yaml:"budget" pernode:"true" default:"64MiB" min:"64KiB" doc:"Write queue size; overflow is dropped and counted."`
+	Retain config.Duration `yaml:"retain" since:"0.7.0" default:"0s" example:"#90d" doc:"How long the quarantine's files are kept after the rejection; 0s is unlimited. Set it with raw.retain. The rejects stay open."`
 
 	config.Choice[sinks.Config] `choice:"quarantine" optional:"true"` // a write-only sink that also gets the rejects
 

@@ -32,6 +32,7 @@ func (s *Config) Plan(ctx context.Context, o change.Options) (*change.Plan, erro
 		t := s.NewTrial(r)
 		defer t.Close() // it runs no query
 		p.Notes = append(p.Notes, t.startWarnings(ctx)...)
+		p.Notes = append(p.Notes, r.forApply().LingeringNotes(ctx)...)
 	}
 	return p, nil
 }

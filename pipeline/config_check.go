@@ -140,6 +140,7 @@ func (s *Config) Check(d *config.File, path string, clustered bool) {
 		q.Options.Check(d.Report(path + ".quarantine." + q.Kind))
 	}
 	s.checkRetention(d, path+".raw.retain_at_most")
+	s.checkQuarantineRetention(d, path)
 	s.checkDurability(d, path)
 	s.checkTyped(d, path)
 	s.checkTables(d, path)

@@ -36,7 +36,7 @@ func (s *Config) Warnings(ctx context.Context) (out []string) {
 
 // Notes returns advice on a valid stream.
 func (s *Config) Notes(clustered bool) []string {
-	notes := append(s.dedupNotes(clustered), s.deliveryNotes()...)
+	notes := slices.Concat(s.dedupNotes(clustered), s.deliveryNotes(), s.retentionNotes())
 	if len(s.Decode.Value.Mask) > 0 && slices.ContainsFunc(s.Sinks, func(k SinkConfig) bool { return s.TableOf(&k) == "" }) {
 		notes = append(notes, "stream "+s.Name+": decode.value.mask hides fields only in the output of commands; "+
 			"to mask them in a sink, give it a table whose query replaces them, and run `twgd apply`")

@@ -200,6 +200,11 @@ func (s *RawReader) Rejects(ctx context.Context, sink string) (map[record.Partit
 	return s.forApply().Rejects(ctx, sink)
 }
 
+// ExpiredRejects returns the open rejects of a sink that no retry can load, because of a retention.
+func (s *RawReader) ExpiredRejects(ctx context.Context, i int, all map[record.Partition]SinkRejects) (map[record.Partition]record.SpanSet, error) {
+	return s.forApply().ExpiredRejects(ctx, i, all)
+}
+
 // NewSink returns sink i of the stream, for reading only. The caller opens and closes it.
 func (s *RawReader) NewSink(ctx context.Context, i int) (sinks.Sink, error) {
 	return s.forApply().NewSink(ctx, i)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 	"sync"
 	"time"
@@ -65,13 +64,9 @@ func (s *Stream) forgetter(o *openStream) *forget.Worker {
 
 // eraseFormerQuarantine removes rows that this node quarantined before quarantine.to was set.
 func (c *Config) eraseFormerQuarantine(ctx context.Context, gone func(*quarantine.Row) bool) error {
-	former := c.Quarantine.former
-	if former == "" || errors.Is(MustExist(former, "quarantine"), fs.ErrNotExist) {
-		return nil
-	}
-	bucket, err := objstore.Open(ctx, string(former), objstore.Options{})
-	if err != nil {
-		return fmt.Errorf("opening the quarantine in node.data_dir: %w", err)
+	bucket, err := c.Quarantine.openFormer(ctx)
+	if bucket == nil || err != nil {
+		return err
 	}
 	_, err = quarantine.Erase(ctx, bucket, c.Name, gone)
 	return errors.Join(err, bucket.Close())

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/pipeline/internal/rejectlog"
@@ -47,6 +48,18 @@ func (s *Stream) openRejects(ctx context.Context, o *openStream) error {
 		HideReplayed: s.cfg.hidesReplayed(), Replays: o.laneReplays, Origin: s.cfg.origin(), Log: s.log,
 	})
 	return nil
+}
+
+// openFormer opens the quarantine that this node has used before quarantine.to was set. It returns nil if there is none.
+func (q *QuarantineConfig) openFormer(ctx context.Context) (objstore.Bucket, error) {
+	if q.former == "" || errors.Is(MustExist(q.former, "quarantine"), fs.ErrNotExist) {
+		return nil, nil
+	}
+	bucket, err := objstore.Open(ctx, string(q.former), objstore.Options{})
+	if err != nil {
+		return nil, fmt.Errorf("opening the quarantine in node.data_dir: %w", err)
+	}
+	return bucket, nil
 }
 
 // hidesReplayed reports whether the rejects of replays stay out of the quarantine.

@@ -26,10 +26,12 @@ func (s *Stream) newTrimmer(o *openStream) *trim.Trimmer {
 	}
 	r := &s.cfg.Raw
 	limits := trim.Limits{Retain: time.Duration(r.Retain), RetainAtMost: time.Duration(r.RetainAtMost), RetainBytes: int64(r.RetainBytes), Fold: time.Duration(r.Fold)}
+	q := &s.cfg.Quarantine
 	_, audited := s.cfg.auditSchedule()
 	return trim.New(trim.Options{
-		Stream: s.cfg.Name, Bucket: o.bucket, Raw: o.raw, Exclusive: o.exclusive(), Limits: limits, Sinks: all, Audited: audited,
+		Stream: s.cfg.Name, Label: s.cfg.DisplayName(), Bucket: o.bucket, Raw: o.raw, Exclusive: o.exclusive(), Limits: limits, Sinks: all, Audited: audited,
 		Session: o.session, Gaps: o.gaps, Rejects: o.rejects, Owned: o.checkOwned, Trimmed: o.intake.Trim, Log: s.log,
-		HeldBack: func(bytes int64) { s.opt.Metrics.heldBack(s.cfg.Name, bytes) },
+		HeldBack:   func(bytes int64) { s.opt.Metrics.heldBack(s.cfg.Name, bytes) },
+		Quarantine: trim.Quarantine{Retain: time.Duration(q.Retain), To: q.To, Bucket: o.quarantine.bucket, Notices: s.opt.Notices, OpenFormer: q.openFormer},
 	})
 }

@@ -46,6 +46,8 @@ func (s *Stream) workers(o *openStream) []worker {
 		{o.restore != nil, untilStop, o.restore.Run},
 		{ingests, untilStop, o.trimmer.RetainRaw},
 		{ingests, untilStop, o.trimmer.ExpireFiles},
+		{s.cfg.Quarantine.Retain > 0, untilStop, o.trimmer.ExpireQuarantine},
+		{s.cfg.Quarantine.Retain > 0, untilStop, o.trimmer.ExpireFormerQuarantine},
 	}
 	for i, c := range s.cfg.Sinks {
 		expires := ability.RowRetention(c.Options) != 0

@@ -6,6 +6,7 @@ streams:
   - name: orders
     source: {kafka: {brokers: [kafka:9092], topics: [orders], group: twgd-orders}}
     raw: {to: "s3://bucket/raw?region=eu-central-1", retain: 90d}
+    quarantine: {retain: 90d}
     decode: {value: {registry: main}}
     sinks:
       - {name: lake, parquet: {to: "s3://bucket/lake?region=eu-central-1", rows: typed, roll: {age: 10m}}}

@@ -15,9 +15,10 @@ import (
 // expiryFacts describes the expired rows of one sink.
 type expiryFacts struct {
 	rowstate.Expiry
-	configured bool  // the sink has the option retain
-	overdue    int64 // rows that should have been deleted
-	err        error // why they could not be counted
+	configured bool             // the sink has the option retain
+	overdue    int64            // rows that should have been deleted
+	lingering  expiry.Lingering // old rows that cannot expire yet
+	err        error            // why they could not be counted
 }
 
 // readFloors adds the expired offsets of sink i to those that it has deleted.
@@ -68,7 +69,26 @@ func (a *auditor) countOverdue(ctx context.Context) {
 		found, err := expiry.Count(ctx, a.Sinks[i].Sink, floors)
 		s.expiry.overdue = found.Rows
 		s.expiry.err = err
+		if err == nil && s.expiry.configured && !a.Incremental { // the status has this count, which scans the table
+			s.expiry.lingering, s.expiry.err = a.countLingering(ctx, i)
+		}
 	}
+}
+
+// countLingering counts the old rows of sink i that no floor has passed.
+func (a *auditor) countLingering(ctx context.Context, i int) (expiry.Lingering, error) {
+	s := a.Sinks[i]
+	period, err := expiry.Store{Bucket: a.Bucket, Stream: a.Stream, Sink: s.Name}.Period(ctx, s.Retain)
+	if period == 0 || err != nil {
+		return expiry.Lingering{}, err
+	}
+	floors := map[record.Partition]int64{}
+	for _, f := range a.facts.Partitions {
+		if f.Sinks[i].unusable == "" {
+			floors[f.Partition] = a.facts.Sinks[i].expiry.Deleting(f.Partition)
+		}
+	}
+	return expiry.CountLingering(ctx, s.Sink, floors, expiry.LingeringBefore(period))
 }
 
 // overdueRows reports the result of countOverdue.
@@ -83,6 +103,19 @@ func (j *judge) overdueRows() {
 				"a running node or `" + j.command("run --once") + "` deletes them, and otherwise the status says why it cannot"
 			j.report.Findings = append(j.report.Findings, Finding{Kind: "overdue", Sink: s.Name, Count: s.expiry.overdue, Text: text})
 		}
+		if s.expiry != nil {
+			j.lingeringRows(s.Name, s.expiry.lingering)
+		}
+	}
+}
+
+// lingeringRows fails only a strict audit, because a late record is enough to leave such a row.
+func (j *judge) lingeringRows(sink string, found expiry.Lingering) {
+	if found.Rows > 0 {
+		j.strictly(Finding{Kind: "overdue", Sink: sink, Count: found.Rows}, "sink %s: %s", sink, found.Describe(j.command("forget")))
+	}
+	if found.Undated {
+		j.note("sink %s: %s", sink, expiry.UndatedNote)
 	}
 }
 

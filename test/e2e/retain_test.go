@@ -127,6 +127,8 @@ func TestExpiredRowsAreDeletedAndNeverComeBack_Long(t *testing.T) {
 	r.have(3, 4, 5)
 	r.exits(0, "", "audit", "--rows", "--values")
 	r.exits(0, "Nothing to do", "plan", "--check")
+	r.prints(0, "plan", "1 row is older than retain")
+	r.prints(0, "audit --rows", "1 row is older than retain")
 
 	t.Log("a restored backup expires again")
 	harness.Exec(t, r.dsn, "insert into "+r.table()+" select * from backup where id < 3")

@@ -28,6 +28,7 @@ streams:
         tls: {enabled: true}
         sasl: {mechanism: AWS_MSK_IAM}
     raw: {to: "s3://example-twgd/raw?region=us-east-1", retain: 30d}
+    quarantine: {retain: 30d}
     decode: {value: {format: json, others: infer}} # a column for each field
     audit: {time_share: 0.8} # lets background audits use up to 80% of one core
     sinks:

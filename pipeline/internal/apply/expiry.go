@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/change"
@@ -79,10 +80,80 @@ func (s *Reader) previewExpiry(ctx context.Context, i int, raw map[record.Partit
 		return &change.Expiring{Untried: ReasonOf(err)}
 	}
 	result := &change.Expiring{Rows: found.Rows, Notes: found.Notes}
+	lingering, err := expiry.CountLingering(ctx, sink, found.Floors, time.Now().Add(-worker.Retain))
+	result.Notes = append(result.Notes, s.describeLingering(lingering, err)...)
+	if lingering.Undated {
+		result.Notes = append(result.Notes, expiry.UndatedNote)
+	}
 	if s.Config.RetainsFor == 0 || s.Config.RetainsFor > worker.Retain {
 		result.Notes = append(result.Notes, "raw keeps these records longer; to delete them too, set raw.retain")
 	}
 	return result
+}
+
+// describeLingering returns the notes for the result of expiry.CountLingering.
+func (s *Reader) describeLingering(found expiry.Lingering, err error) []string {
+	switch {
+	case err != nil:
+		return []string{"rows that are older than retain and stay were not counted: " + ReasonOf(err)}
+	case found.Rows > 0:
+		return []string{found.Describe("twgd forget --stream " + s.Config.Label)}
+	}
+	return nil
+}
+
+// lingeringTime limits how long LingeringNotes delays a plan for each sink.
+const lingeringTime = 3 * time.Second
+
+// LingeringNotes counts the old rows that remain in the sinks whose retain is in effect. For a new or shorter period,
+// the step has that count.
+func (s *Reader) LingeringNotes(ctx context.Context) (notes []string) {
+	for i, c := range s.Config.Sinks {
+		if ability.RowRetention(c.Options) == 0 {
+			continue
+		}
+		limited, cancel := context.WithTimeout(ctx, lingeringTime)
+		found, err := s.countLingering(limited, i)
+		if err != nil && limited.Err() != nil {
+			err = errors.New("that takes too long for a plan; `twgd audit --rows` counts them")
+		}
+		cancel()
+		for _, note := range s.describeLingering(found, err) {
+			notes = append(notes, "sink "+c.Name+": "+note)
+		}
+	}
+	return notes
+}
+
+// countLingering finds no rows unless the configured period of sink i is in effect.
+func (s *Reader) countLingering(ctx context.Context, i int) (none expiry.Lingering, _ error) {
+	c := &s.Config.Sinks[i]
+	store := s.floorsOf(c.Name)
+	configured := ability.RowRetention(c.Options)
+	period, err := store.Period(ctx, configured)
+	if period != configured || err != nil {
+		return none, err
+	}
+	floors, err := store.Load(ctx)
+	if err != nil {
+		return none, err
+	}
+	partitions, err := s.Raw.Chains(ctx)
+	if len(partitions) == 0 || err != nil {
+		return none, err
+	}
+	sink, err := s.NewSink(ctx, i)
+	if err != nil {
+		return none, err
+	}
+	defer sink.Close()
+	err = sink.Open(ctx)
+	if errors.Is(err, sinks.ErrNotCreated) {
+		return none, nil
+	} else if err != nil {
+		return none, err
+	}
+	return expiry.CountLingering(ctx, sink, floors.Deletable(partitions, period), expiry.LingeringBefore(period))
 }
 
 // expire deletes the rows of a sink that are older than its configured period, and then stores that period. If it is

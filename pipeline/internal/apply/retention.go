@@ -1,12 +1,14 @@
 package apply
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/table/tabledef"
+	"github.com/stream-arrow/twgd/pipeline/internal/unresolved"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -67,4 +69,29 @@ func (s *Config) risksOutdatedRows(raw map[record.Partition]record.Span, names .
 		}
 	}
 	return false
+}
+
+// ExpiredRejects returns those open rejects of sink i that no apply retries, because raw has deleted their records or
+// the sink's retain has passed them. It returns none for a stream without raw, whose source has the records.
+func (s *Reader) ExpiredRejects(ctx context.Context, i int, all map[record.Partition]unresolved.Rejects) (unresolved.Offsets, error) {
+	if s.Config.Sole || len(all) == 0 {
+		return nil, nil
+	}
+	floors, err := s.expiryOf(ctx, &s.Config.Sinks[i])
+	if err != nil {
+		return nil, err
+	}
+	expired := unresolved.Offsets{}
+	for p, r := range all {
+		open := r.Open()
+		if open.Len() == 0 {
+			continue
+		}
+		head, err := s.Raw.Head(ctx, p)
+		if err != nil {
+			return nil, err
+		}
+		expired[p] = open.Within(record.Span{To: max(head.Genesis, floors.Floor(p))})
+	}
+	return expired, nil
 }

@@ -40,7 +40,8 @@ func (s Store) Period(ctx context.Context, configured time.Duration) (time.Durat
 	return change.RetentionInEffect(configured, accepted), err
 }
 
-// Worker expires the rows of one sink. Its methods must not be called concurrently.
+// Worker expires the rows of one sink. Its methods must not be called concurrently, except that one call of Lingering
+// may run beside a round.
 type Worker struct {
 	Floors Store
 	Raw    Raw
@@ -51,6 +52,7 @@ type Worker struct {
 
 	searched map[record.Partition]lastSearch
 	deleted  map[string]lastDeletion // by ability.TableName
+	counted  map[string]lastCount    // by ability.TableName
 }
 
 // lastSearch is the latest successful search for the boundary of a partition.
@@ -267,26 +269,30 @@ func (r *round) deleteRows(ctx context.Context) (first error) {
 	return first
 }
 
+// Preview describes what a period would delete now.
+type Preview struct {
+	ability.Expired
+	Floors map[record.Partition]int64 // below which the rows are; it has all partitions
+}
+
 // Preview counts the rows that the configured period would delete now, given the offsets in raw. It changes nothing.
 // The worker must not have run a round.
-func (w *Worker) Preview(ctx context.Context, all map[record.Partition]record.Span) (ability.Expired, error) {
+func (w *Worker) Preview(ctx context.Context, all map[record.Partition]record.Span) (Preview, error) {
 	floors, err := w.Floors.Load(ctx)
 	if err != nil {
-		return ability.Expired{}, err
+		return Preview{}, err
 	}
 	r := &round{Worker: w, period: w.Retain, cutoff: cutoffOf(w.Retain), floors: floors, owned: all}
 	steps := r.steps()
 	if err := cmp.Or(guard.Each(ctx, partitionsAtOnce, steps, func(s *step) error { return r.findBoundary(ctx, s) })...); err != nil {
-		return ability.Expired{}, err
+		return Preview{}, err
 	}
 	for _, s := range steps {
 		r.adopt(s)
 	}
-	below := map[record.Partition]int64{}
-	for p := range all {
-		below[p] = r.floors.OlderThan(p, r.cutoff)
-	}
-	return Count(ctx, w.Sink, below)
+	below := r.floors.Deletable(slices.Collect(maps.Keys(all)), w.Retain)
+	expired, err := Count(ctx, w.Sink, below)
+	return Preview{Expired: expired, Floors: below}, err
 }
 
 // Count returns the number of rows that a keeper would delete below some floors, with the sink's notes.

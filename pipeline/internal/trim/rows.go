@@ -30,6 +30,8 @@ type rowExpiry struct {
 	mu        sync.Mutex
 	failure   error     // of the last round
 	arrivedAt time.Time // of the last round that has found records which arrived expired
+	lingering expiry.Lingering
+	uncounted error // why lingering is incomplete
 }
 
 // newRowExpiry returns nil if the rows of a sink do not expire.
@@ -65,19 +67,25 @@ func (t *Trimmer) ExpireRows(ctx context.Context, i int) {
 		if err := t.expiryRound(ctx, e); err != nil {
 			return fmt.Errorf("sink %s: %w", e.lane.Name(), err)
 		}
-		return nil
+		return t.countLingering(ctx, e)
 	})
 }
 
-// expiryRound does nothing while the sink is paused or not yet open, or while an apply or a rebuild is running.
+// expirable returns the partitions that a round may work on. There are none while the sink is paused or not yet open,
+// or while an apply or a rebuild is running.
+func (t *Trimmer) expirable(ctx context.Context, e *rowExpiry) (map[record.Partition]record.Span, error) {
+	paused, _ := e.lane.Paused()
+	if paused || !e.lane.Reached() || t.opt.Session.Progress().Applying {
+		return nil, nil
+	}
+	return t.opt.Owned(ctx)
+}
+
+// expiryRound deletes the rows that have expired.
 func (t *Trimmer) expiryRound(ctx context.Context, e *rowExpiry) error {
 	e.running.Lock()
 	defer e.running.Unlock()
-	paused, _ := e.lane.Paused()
-	if paused || !e.lane.Reached() || t.opt.Session.Progress().Applying {
-		return nil
-	}
-	owned, err := t.opt.Owned(ctx)
+	owned, err := t.expirable(ctx, e)
 	if len(owned) == 0 {
 		return err
 	}
@@ -95,6 +103,23 @@ func (t *Trimmer) expiryRound(ctx context.Context, e *rowExpiry) error {
 	return err
 }
 
+// countLingering updates the number of old rows that no round can delete yet, for the status.
+func (t *Trimmer) countLingering(ctx context.Context, e *rowExpiry) error {
+	owned, err := t.expirable(ctx, e)
+	if err != nil {
+		return err
+	}
+	var found expiry.Lingering
+	if len(owned) > 0 {
+		found, err = e.worker.Lingering(ctx, owned)
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.lingering = found
+	e.uncounted = err
+	return nil
+}
+
 // Warnings describes the problems with the row retention of sink i, for its status.
 func (t *Trimmer) Warnings(i int) (all []string) {
 	e := t.expiries[i]
@@ -105,6 +130,12 @@ func (t *Trimmer) Warnings(i int) (all []string) {
 	defer e.mu.Unlock()
 	if e.failure != nil {
 		all = append(all, "expired rows were not deleted: "+apply.ReasonOf(e.failure))
+	}
+	if e.lingering.Rows > 0 {
+		all = append(all, e.lingering.Describe("twgd forget --stream "+t.opt.Label))
+	}
+	if e.uncounted != nil {
+		all = append(all, "rows that are older than retain were not counted: "+apply.ReasonOf(e.uncounted))
 	}
 	if time.Since(e.arrivedAt) <= arrivedExpiredFor {
 		all = append(all, arrivedExpired)

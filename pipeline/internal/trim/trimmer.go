@@ -1,15 +1,17 @@
-// Package trim enforces the retention of a running stream. A [Trimmer] has three kinds of loops, which delete
+// Package trim enforces the retention of a running stream. A [Trimmer] has four kinds of loops, which delete
 //
 //   - the old segments of raw, after recording how many rows each sink should have of them,
-//   - the old files of sinks that keep files for a time, and
-//   - the old rows of table sinks that have the option retain.
+//   - the old files of sinks that keep files for a time,
+//   - the old rows of table sinks that have the option retain, and
+//   - the old files of the quarantine.
 //
-// Each node does that for the partitions that it owns. Package retention decides how much of a partition in raw is
-// deleted, and package expiry deletes the rows.
+// Each node runs the first three for the partitions that it owns. Package retention decides how much of a partition in
+// raw is deleted, and package expiry deletes the rows.
 package trim
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -33,12 +35,15 @@ import (
 // Options has the dependencies of a Trimmer.
 type Options struct {
 	Stream    string
+	Label     string          // the name of the stream in commands
 	Bucket    objstore.Bucket // raw's
 	Raw       *raw.Store
 	Exclusive bool // raw belongs to this process alone
 	Limits    Limits
 	Sinks     []Sink
 	Audited   bool // background audits are on, and need the row counts of deleted records
+
+	Quarantine Quarantine
 
 	Session *control.Session // tells whether an apply is running; may be nil
 	Gaps    *gaps.Store      // gets a marker for records that a sink never receives; may be nil
@@ -105,6 +110,9 @@ func (t *Trimmer) Maintain(ctx context.Context, report func(name string, err err
 	}
 	if t.expireEvery() > 0 {
 		report("sink retention", t.expireAll(ctx))
+	}
+	if q := &t.opt.Quarantine; q.Retain > 0 {
+		report("quarantine retention", errors.Join(t.expireQuarantine(ctx, q.Bucket), t.expireFormerQuarantine(ctx)))
 	}
 }
 

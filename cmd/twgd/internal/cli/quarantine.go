@@ -139,6 +139,9 @@ func (prog *Program) quarantineCat() *cobra.Command {
 			fmt.Fprintln(cmd.ErrOrStderr(), "no rejected records in the quarantine; new ones appear after a few seconds, and erased ones are removed. "+
 				"`twgd quarantine causes` also lists those that a rewrite has rejected")
 		}
+		if s.Quarantine.Retain > 0 {
+			fmt.Fprintf(cmd.ErrOrStderr(), "note: quarantine.retain deletes copies after %s; `twgd quarantine causes` also lists older rejects\n", s.Quarantine.Retain)
+		}
 		out := bufio.NewWriter(cmd.OutOrStdout())
 		lines := json.NewEncoder(out)
 		write := func(r *quarantine.Row) error {

@@ -60,7 +60,8 @@ func (prog *Program) quarantineCauses() *cobra.Command {
 type openRejects struct {
 	Stream  string         `json:"stream"`
 	Records int64          `json:"records"`
-	Causes  []*rejectCause `json:"causes"` // most frequent first
+	Expired int64          `json:"expired"` // those of the records that no sink can retry
+	Causes  []*rejectCause `json:"causes"`  // most frequent first
 
 	retry string // the command
 }
@@ -70,9 +71,11 @@ type rejectCause struct {
 	Detail  string                   `json:"detail"` // of one of the records
 	Sinks   []string                 `json:"sinks"`
 	Records int64                    `json:"records"`
+	Expired int64                    `json:"expired"` // as in openRejects
 	Offsets map[string][]record.Span `json:"offsets"` // by partition
 
-	records recordSet
+	records   recordSet
+	retriable recordSet
 }
 
 type recordSet map[record.Partition]record.SpanSet
@@ -92,9 +95,11 @@ func (r recordSet) count() (n int64) {
 
 // causeTally groups rejects by reason and detail.
 type causeTally struct {
-	causes map[[2]string]*rejectCause
-	bySink map[string]recordSet
-	all    recordSet
+	causes    map[[2]string]*rejectCause
+	bySink    map[string]recordSet
+	all       recordSet
+	expired   map[string]recordSet // by sink
+	retriable recordSet
 }
 
 // add counts the offsets that have no cause in this sink yet.
@@ -106,7 +111,7 @@ func (t *causeTally) add(sink, reason, detail string, p record.Partition, offset
 		key := causeKey(reason, detail)
 		c := t.causes[key]
 		if c == nil {
-			c = &rejectCause{Reason: reason, Detail: detail, records: recordSet{}}
+			c = &rejectCause{Reason: reason, Detail: detail, records: recordSet{}, retriable: recordSet{}}
 			t.causes[key] = c
 		}
 		if i, found := slices.BinarySearch(c.Sinks, sink); !found {
@@ -114,6 +119,10 @@ func (t *causeTally) add(sink, reason, detail string, p record.Partition, offset
 		}
 		for _, set := range []recordSet{c.records, t.bySink[sink], t.all} {
 			set.add(p, span)
+		}
+		for _, kept := range t.expired[sink][p].Missing(span) {
+			c.retriable.add(p, kept)
+			t.retriable.add(p, kept)
 		}
 	}
 }
@@ -133,6 +142,7 @@ func (t *causeTally) sorted() []*rejectCause {
 	list := []*rejectCause{}
 	for _, c := range t.causes {
 		c.Records, c.Offsets = c.records.count(), map[string][]record.Span{}
+		c.Expired = c.Records - c.retriable.count()
 		for p, set := range c.records {
 			c.Offsets[p.Path()] = set.Spans()
 		}
@@ -150,7 +160,11 @@ func findCauses(ctx context.Context, s *pipeline.Config) (openRejects, error) {
 	if err != nil {
 		return openRejects{}, err
 	}
-	t := causeTally{causes: map[[2]string]*rejectCause{}, bySink: map[string]recordSet{}, all: recordSet{}}
+	t := causeTally{causes: map[[2]string]*rejectCause{}, bySink: map[string]recordSet{}, all: recordSet{}, retriable: recordSet{}}
+	t.expired, err = findExpired(ctx, s, logged)
+	if err != nil {
+		return openRejects{}, damagedExit(err)
+	}
 	names := map[string]string{}
 	for i := range s.Sinks {
 		names[s.Sinks[i].Name] = s.Sinks[i].DisplayName()
@@ -171,11 +185,29 @@ func findCauses(ctx context.Context, s *pipeline.Config) (openRejects, error) {
 	if err := t.addLogged(ctx, s, logged, names); err != nil {
 		return openRejects{}, damagedExit(err)
 	}
-	out := openRejects{s.DisplayName(), t.all.count(), t.sorted(), "`twgd apply`"}
+	out := openRejects{Stream: s.DisplayName(), Records: t.all.count(), Causes: t.sorted(), retry: "`twgd apply`"}
+	out.Expired = out.Records - t.retriable.count()
 	if s.Sole() {
 		out.retry = "`twgd recover` for these offsets"
 	}
 	return out, nil
+}
+
+// findExpired returns the open rejects that cannot be retried, by the display names of the sinks.
+func findExpired(ctx context.Context, s *pipeline.Config, logged loggedRejects) (_ map[string]recordSet, err error) {
+	r, err := pipeline.OpenRaw(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, r.Close()) }()
+	expired := map[string]recordSet{}
+	for i, k := range s.Sinks {
+		expired[k.DisplayName()], err = r.ExpiredRejects(ctx, i, logged[k.Name])
+		if err != nil {
+			return nil, err
+		}
+	}
+	return expired, nil
 }
 
 // addLogged counts the open rejects that the quarantine lacks, such as those of a rewrite or of another node.
@@ -204,10 +236,40 @@ func writeCauses(to io.Writer, streams []openRejects) error {
 		for _, c := range s.Causes {
 			p := slices.Min(slices.Collect(maps.Keys(c.Offsets)))
 			fmt.Fprintf(w, "  %d\t%s\t%s@%d\t%s: %s\n", c.Records, strings.Join(c.Sinks, ", "), termtext.Line(p), c.Offsets[p][0].From,
-				c.Reason, termtext.Line(c.Detail))
+				c.Reason, termtext.Line(c.shownDetail()))
 		}
-		fmt.Fprintf(w, "  Fix the causes, then run %s.\n", s.retry)
-		fmt.Fprintln(w, "  Close a record that cannot be fixed with `twgd quarantine dismiss --record`, or erase it with `twgd forget --record`.")
+		s.writeRemedies(w)
 	}
 	return w.Flush()
+}
+
+// adviceToRetry matches the end of a detail that says how to load the record.
+var adviceToRetry = regexp.MustCompile("; [^;]*`twgd apply`.*$")
+
+// shownDetail marks a cause with expired records. If it has no others, the advice in its detail is left out.
+func (c *rejectCause) shownDetail() string {
+	switch c.Expired {
+	case 0:
+		return c.Detail
+	case c.Records:
+		return adviceToRetry.ReplaceAllString(c.Detail, "") + " (expired)"
+	}
+	return fmt.Sprintf("%s (%d expired)", c.Detail, c.Expired)
+}
+
+func (s *openRejects) writeRemedies(to io.Writer) {
+	if s.Expired < s.Records {
+		fmt.Fprintf(to, "  Fix the causes, then run %s.\n", s.retry)
+		fmt.Fprintln(to, "  Close a record that cannot be fixed with `twgd quarantine dismiss --record`, or erase it with `twgd forget --record`.")
+	}
+	if s.Expired == 0 {
+		return
+	}
+	selection := "--record"
+	if s.Expired == s.Records {
+		selection = "--all"
+	}
+	fmt.Fprintf(to, "  %s expired from raw or passed the sink's retain, and cannot be retried. Have the source send again what you still need.\n",
+		plural.Phrase(s.Expired, "record has", "records have"))
+	fmt.Fprintf(to, "  Close expired records with `twgd quarantine dismiss %s`.\n", selection)
 }

@@ -29,7 +29,7 @@ func (prog *Program) quarantineDismiss() *cobra.Command {
 	cmd := prog.readingWith(&cobra.Command{
 		Use: "dismiss -c FILE (--record RECORD | --all) [--undo]", Short: "Accept that rejected records will not be loaded",
 		Long: "Closes rejects that you have reviewed, in all sinks that have them. They no longer fail `audit --strict`, and `apply` does not retry them.\n" +
-			"Raw and the quarantine keep the records; `twgd forget --record` erases them.",
+			"Raw and the quarantine keep the records until they expire; `twgd forget --record` erases them.",
 		Example: "  twgd quarantine dismiss -c twgd.yaml --record orders/0@3",
 	}, f.run)
 	cmd.Flags().StringArrayVar(&f.records, "record", nil, recordUsage)

@@ -30,7 +30,8 @@ func readRejects(ctx context.Context, s *pipeline.Config, sinks []string) (_ log
 
 func eachQuarantined(ctx context.Context, b objstore.Bucket, files []quarantine.File, f func(*quarantine.Row) error) error {
 	for _, file := range files {
-		if err := quarantine.Cat(ctx, b, file.Key, f); err != nil {
+		err := quarantine.Cat(ctx, b, file.Key, f)
+		if err != nil && !errors.Is(err, objstore.ErrNotFound) { // a file may expire or be erased after it was listed
 			return damagedExit(err)
 		}
 	}
