@@ -24,6 +24,8 @@ const (
 	fenceApp    = appPrefix + "fence"    // files that were uploaded before it must not be committed
 	erasedApp   = appPrefix + "erased"   // entries up to it can have values of erased rows
 	repairedApp = appPrefix + "repaired" // the latest repair or replacement
+	checkedApp  = appPrefix + "checked"  // the entries up to it were searched for deletes of other engines
+	deletedApp  = appPrefix + "deleted"  // the latest such delete among them
 )
 
 // maskApp is the id of the txn action whose version is lakehouse.Survey.Mask.

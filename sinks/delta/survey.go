@@ -139,7 +139,7 @@ func (v *view) strays(ctx context.Context) (adds []*txlog.Add, _ error) {
 	if !v.log.Damage.Entries {
 		return nil, nil
 	}
-	listed, err := v.store.List(ctx, "", "")
+	listed, err := v.store.ListData(ctx)
 	known := v.referenced(time.Time{})
 	for _, f := range dataFiles(listed) {
 		if !known(f.Key) && strings.HasSuffix(f.Key, ".parquet") && !strings.HasPrefix(f.Key, "_change_data/") {
@@ -151,7 +151,7 @@ func (v *view) strays(ctx context.Context) (adds []*txlog.Add, _ error) {
 
 // List implements lakehouse.Surveyed.
 func (s *survey) List(ctx context.Context) ([]objstore.Entry, error) {
-	return s.store.List(ctx, "", "")
+	return s.store.ListData(ctx)
 }
 
 // Removable implements lakehouse.Surveyed.
@@ -166,24 +166,6 @@ func (s *survey) AllNull(_ context.Context, c iceberg.NestedField) (map[string]b
 		files[s.locate(a.Path)] = s.OnlyNulls(a, c)
 	}
 	return files, nil
-}
-
-// recentVersions bounds the log entries that an inspection reads.
-const recentVersions = 1000
-
-// ForeignDelete implements lakehouse.Surveyed.
-func (s *survey) ForeignDelete(ctx context.Context) (string, error) {
-	if !s.written {
-		return "", nil
-	}
-	first := max(s.state.Txn(repairedApp), s.state.Version-recentVersions)
-	version, err := s.log.LastForeignDelete(ctx, first, s.state.Version)
-	if err != nil && !errors.Is(err, txlog.ErrCorrupt) && !errors.Is(err, objstore.ErrNotFound) {
-		return "", err
-	} else if version < 0 {
-		return "", nil
-	}
-	return fmt.Sprint("version ", version), nil
 }
 
 // Mend implements lakehouse.Surveyed.

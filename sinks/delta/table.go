@@ -71,7 +71,7 @@ type view struct {
 
 func newTable(s *Sink, path string, options *lakehouse.TableOptions) *table {
 	store := txlog.Store{Bucket: s.bucket, Root: path}
-	t := &table{sink: s, name: strings.TrimSuffix(s.place+path, "/"), store: store, options: options, log: txlog.Log{Store: store, Since: headApp, Engine: engine}, turn: make(chan struct{}, 1)}
+	t := &table{sink: s, name: strings.TrimSuffix(s.place+path, "/"), store: store, options: options, log: txlog.Log{Store: store, Since: headApp}, turn: make(chan struct{}, 1)}
 	t.committedAs = t.name
 	if s.KeepsLatest() {
 		t.index = upsert.NewIndex(s.deps.SpoolDir, t.name)
@@ -239,7 +239,7 @@ func (t *table) transact(ctx context.Context, next func(*view) (*change, error))
 
 func (v *view) commit(ctx context.Context, c *change) error {
 	defer c.vectors.abandon()
-	actions, err := v.actions(c, v.nextTimes(ctx, c), time.Now())
+	actions, err := v.actions(c, v.checks(ctx), v.nextTimes(ctx, c), time.Now())
 	if err != nil {
 		return err
 	}
@@ -258,12 +258,9 @@ func (v *view) commit(ctx context.Context, c *change) error {
 // other engines drop the txn actions with an older time or without one, and the sink would write its rows again.
 const neverExpires int64 = 253_402_300_799_999
 
-// engine identifies the commits of twgd.
-const engine = "twgd"
-
 // actions returns the entry of the next version.
-func (v *view) actions(c *change, parameters map[string]json.RawMessage, now time.Time) ([]txlog.Action, error) {
-	info := &txlog.Info{Timestamp: now.UnixMilli(), Operation: c.operation, Parameters: parameters, Engine: engine, ID: uuid.NewString(),
+func (v *view) actions(c *change, checks map[string]int64, parameters map[string]json.RawMessage, now time.Time) ([]txlog.Action, error) {
+	info := &txlog.Info{Timestamp: now.UnixMilli(), Operation: c.operation, Parameters: parameters, Engine: txlog.Engine, ID: uuid.NewString(),
 		BlindAppend: len(c.remove) == 0}
 	actions, d := []txlog.Action{{Info: info}}, c.definition
 	if d == nil {
@@ -276,6 +273,7 @@ func (v *view) actions(c *change, parameters map[string]json.RawMessage, now tim
 	}
 	info.Metrics = c.metrics(d)
 	txns := v.corrections()
+	maps.Copy(txns, checks)
 	maps.Copy(txns, c.txns)
 	for _, app := range slices.Sorted(maps.Keys(txns)) {
 		actions = append(actions, txlog.Action{Txn: &txlog.Txn{App: app, Version: txns[app], Updated: new(neverExpires)}})

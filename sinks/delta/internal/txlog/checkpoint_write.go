@@ -215,12 +215,9 @@ func (s Store) HasUpTo(ctx context.Context, version int64) (bool, error) {
 // It deletes the versions before protected all at once or not at all, and their checkpoints last. It returns the
 // sidecars that are left and older than that checkpoint.
 func (s Store) Clean(ctx context.Context, before time.Time, last, protected int64) (left []string, _ error) {
-	listed, err := s.list(ctx, 0)
+	listed, err := s.listExpired(ctx, before)
 	if err != nil {
 		return nil, err
-	}
-	if i := slices.IndexFunc(listed, func(f logFile) bool { return f.Key == entryKey(f.version) && f.Time.After(before) }); i >= 0 {
-		last = min(last, listed[i].version-1)
 	}
 	kept := newestCheckpoint(listed, last)
 	if kept == nil || kept[0].version < protected {
@@ -228,8 +225,7 @@ func (s Store) Clean(ctx context.Context, before time.Time, last, protected int6
 	}
 	isProtected := func(f logFile) bool { return f.version < protected && checkpointName.MatchString(f.Key) }
 	listed = append(slices.DeleteFunc(slices.Clone(listed), isProtected), slices.DeleteFunc(listed, func(f logFile) bool { return !isProtected(f) })...)
-	var deleted time.Time // of the latest checkpoint that was deleted
-	var staying []string
+	var deleted time.Time      // of the latest checkpoint that was deleted
 	for _, f := range listed { // entries in ascending order, which Commit relies on
 		checkpoint := checkpointName.MatchString(f.Key)
 		if f.version < kept[0].version {
@@ -239,25 +235,30 @@ func (s Store) Clean(ctx context.Context, before time.Time, last, protected int6
 			if checkpoint && f.Time.After(deleted) {
 				deleted = f.Time
 			}
-		} else if checkpoint {
-			staying = append(staying, f.Key)
 		}
 	}
-	return s.cleanSidecars(ctx, staying, deleted, kept[0].Time)
+	return s.cleanSidecars(ctx, deleted, kept[0].Time)
 }
 
 // cleanSidecars deletes the sidecars up to a time that no checkpoint uses. A later one may belong to a checkpoint
 // that is being written; it is returned if it is not after kept.
-func (s Store) cleanSidecars(ctx context.Context, checkpoints []string, until, kept time.Time) (left []string, err error) {
+func (s Store) cleanSidecars(ctx context.Context, until, kept time.Time) (left []string, err error) {
 	sidecars, err := s.List(ctx, sidecarDir, "")
 	if len(sidecars) == 0 || err != nil {
 		return nil, err
 	}
+	listed, err := s.list(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
 	used := map[string]bool{}
-	for _, key := range checkpoints {
-		data, err := s.read(ctx, key, MaxCheckpoint)
+	for _, f := range listed {
+		if !checkpointName.MatchString(f.Key) {
+			continue
+		}
+		data, err := s.read(ctx, f.Key, MaxCheckpoint)
 		if err == nil {
-			err = parseCheckpoint(ctx, key, data, func(a Action) error {
+			err = parseCheckpoint(ctx, f.Key, data, func(a Action) error {
 				if a.Sidecar != nil {
 					used[a.Sidecar.key()] = true
 				}

@@ -14,7 +14,6 @@ import (
 	"github.com/stream-arrow/twgd/internal/change/remedy"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/process/guard"
-	"github.com/stream-arrow/twgd/internal/record"
 )
 
 // Dir is the folder of the log within a table.
@@ -39,10 +38,15 @@ func (s Store) Delete(ctx context.Context, key string) error { return s.Bucket.D
 
 // List is that of the bucket, below Root and without a limit.
 func (s Store) List(ctx context.Context, prefix, after string) ([]objstore.Entry, error) {
+	return s.listSome(ctx, prefix, after, 0)
+}
+
+// listSome is the List of the bucket, below Root.
+func (s Store) listSome(ctx context.Context, prefix, after string, limit int) ([]objstore.Entry, error) {
 	if after != "" {
 		after = s.Root + after
 	}
-	entries, err := s.Bucket.List(ctx, s.Root+prefix, after, 0)
+	entries, err := s.Bucket.List(ctx, s.Root+prefix, after, limit)
 	for i := range entries {
 		entries[i].Key = entries[i].Key[len(s.Root):]
 	}
@@ -96,15 +100,20 @@ type logFile struct {
 }
 
 // list returns the files from a version on, in the order of their versions.
-func (s Store) list(ctx context.Context, from int64) (files []logFile, _ error) {
+func (s Store) list(ctx context.Context, from int64) ([]logFile, error) {
 	entries, err := s.List(ctx, Dir+"0", versionPrefix(from))
+	return logFiles(entries), err
+}
+
+// logFiles returns those of some objects in Dir whose names start with a version.
+func logFiles(entries []objstore.Entry) (files []logFile) {
 	for _, e := range entries {
 		digits, _, _ := strings.Cut(e.Key[len(Dir):], ".")
 		if version, err := strconv.ParseInt(digits, 10, 62); err == nil && len(digits) == 20 {
 			files = append(files, logFile{e, version})
 		}
 	}
-	return files, err
+	return files
 }
 
 // Log follows the log of a table. It is used by one goroutine at a time.
@@ -125,15 +134,11 @@ type Log struct {
 	Damage  Damage
 	// Metered makes Update call guard.Claim for the files that it reads. No other item of the caller may wait for this Log.
 	Metered bool
-	// Engine is the name in the commits of this program.
-	Engine string
 
 	sum    [sha256.Size]byte // of the entry of State.Version; zero if there is only a checkpoint
 	parked *parked
 
-	salvaged      bool        // State was read from a corrupt log
-	loaded        record.Span // the versions whose entries the last load has read
-	foreignDelete int64       // the latest of those that isForeignDelete, or -1
+	salvaged bool // State was read from a corrupt log
 }
 
 // Adopt gives a Log that has no state a copy of that of another one for the same table, unless that was salvaged.
@@ -211,7 +216,6 @@ func (l *Log) reload(ctx context.Context) (err error) {
 	l.Damage = Damage{}
 	l.salvaged = l.Salvage != nil && errors.Is(err, ErrCorrupt)
 	if l.salvaged {
-		l.loaded = record.Span{}
 		err = l.salvage(ctx)
 	}
 	if err != nil {
@@ -260,13 +264,8 @@ func (l *Log) load(ctx context.Context, last int64) error {
 	gap := func() error {
 		return fmt.Errorf("%w: %s: %w; nothing was written; restore the file, or run %w to repair the table from raw", ErrCorrupt, entryKey(l.State.Version+1), errGap, remedy.ErrApply)
 	}
-	l.loaded = record.Span{From: start, To: start}
-	l.foreignDelete = -1
+	l.State.NotedFrom = max(start, 0)
 	err = l.entries(ctx, listed, start, last, func(e entry) error {
-		l.loaded.To = e.version + 1
-		if e.isForeignDelete(l.Engine) {
-			l.foreignDelete = e.version
-		}
 		switch {
 		case e.version > l.State.Version+1:
 			return gap()

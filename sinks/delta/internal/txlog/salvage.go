@@ -38,6 +38,7 @@ func (l *Log) salvage(ctx context.Context) error {
 		}
 		l.State, l.Damage.Keys = newState(), append(l.Damage.Keys, parts[0].Key)
 	}
+	l.State.NotedFrom = l.State.Version + 1
 	wanted := slices.DeleteFunc(slices.Clone(listed), func(f logFile) bool { return f.Key != entryKey(f.version) || f.version < l.State.Version })
 	read := func(ctx context.Context, f logFile) (entry, error) {
 		e, err := l.entry(ctx, f.version)
@@ -81,40 +82,4 @@ func (l *Log) skipTo(version int64) {
 	}
 	l.Damage.Entries, l.Damage.Holed = true, l.Damage.Holed || len(l.State.Files) > 0
 	l.State.Version = version
-}
-
-// LastForeignDelete returns the latest version from first to last whose entry isForeignDelete, or -1 if there is none.
-// It does not read the entries again that Update has just loaded.
-func (l *Log) LastForeignDelete(ctx context.Context, first, last int64) (int64, error) {
-	found := int64(-1)
-	if l.loaded.To == last+1 && !l.loaded.Empty() {
-		if l.foreignDelete >= first {
-			return l.foreignDelete, nil
-		}
-		last = l.loaded.From - 1
-	}
-	if last < first {
-		return found, nil
-	}
-	listed, err := l.list(ctx, first)
-	if err != nil {
-		return found, err
-	}
-	if err := l.claim(ctx, listed); err != nil {
-		return found, err
-	}
-	err = l.entries(ctx, listed, first, last, func(e entry) error {
-		if e.isForeignDelete(l.Engine) {
-			found = e.version
-		}
-		return nil
-	})
-	return found, err
-}
-
-// isForeignDelete reports whether an engine other than the named one has removed rows, other than by a RESTORE or UPDATE.
-func (e entry) isForeignDelete(engine string) bool {
-	info := infoOf(e.actions)
-	return info.Engine != engine && info.Operation != "RESTORE" && info.Operation != "UPDATE" &&
-		slices.ContainsFunc(e.actions, func(a Action) bool { return a.Remove != nil && a.Remove.DataChange })
 }

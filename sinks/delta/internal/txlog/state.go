@@ -23,6 +23,11 @@ type State struct {
 	Tombstones map[FileID]*Remove
 	InCommit   int64 // the in-commit timestamp of this version, or 0
 	Restored   int64 // the latest version that is known to be a RESTORE, or 0
+	// ForeignDelete is the latest version in which another engine is known to have deleted rows, or 0.
+	ForeignDelete int64
+	// NotedFrom is the version from which on all entries that the log has were read. A checkpoint says nothing of the
+	// operations in earlier ones.
+	NotedFrom int64
 	// Times has the operation parameters with complete.Prefix, from the latest entry that is known to have any. It is nil
 	// if a RESTORE follows that entry. The map is replaced and never changed.
 	Times map[string]string
@@ -112,6 +117,9 @@ func (s *State) note(version int64, actions []Action) {
 		s.Times = nil
 	} else if times := info.times(); len(times) > 0 {
 		s.Times = times
+	}
+	if isForeignDelete(actions) {
+		s.ForeignDelete = max(s.ForeignDelete, version)
 	}
 	if version == s.Version {
 		s.InCommit = *cmp.Or(info.InCommit, new(int64))
