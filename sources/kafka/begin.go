@@ -85,9 +85,13 @@ func (s *Source) fix(ctx context.Context) error {
 			return err
 		}
 	}
+	subscription, err := s.subscribe(ctx, cluster, topics)
+	if err != nil {
+		return fmt.Errorf("storing the stream's topics: %w", err)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.fixed = fixed
+	s.fixed, s.subscription = fixed, subscription
 	if warning != "" && maps.Equal(resolved, fixed) { // otherwise an earlier start has chosen the offsets
 		s.tell(sources.Notice{Kind: "no_committed_offsets", Text: warning})
 	}

@@ -233,11 +233,16 @@ func (s *Source) place(ctx context.Context, p *part) error {
 }
 
 // genesis returns the first offset of a new chain for p: the one fixed at the stream's first start,
-// or the start of the log. It retries until ctx ends.
+// or else the start of the log. A partition that is younger than the subscription begins at 0, so that
+// the records which Kafka has already deleted become a gap. It retries until ctx ends.
 func (s *Source) genesis(ctx context.Context, p *part) (int64, error) {
 	s.mu.Lock()
 	at, ok := s.fixed[p.id]
+	younger := s.subscription.precedes(p.id)
 	s.mu.Unlock()
+	if !ok && younger {
+		return 0, nil
+	}
 	for wait := 100 * time.Millisecond; !ok; wait = min(2*wait, recheckEvery) {
 		var err error
 		if at, err = s.wire.from(ctx, s.spot(p), askEarliest); err == nil {

@@ -68,6 +68,8 @@ type Source struct {
 	missing map[key]int      // configured topics and partitions that do not exist: how often in a row
 	fixed   map[record.Partition]int64
 
+	subscription *subscription // nil if the source has no store
+
 	hindered [obstacles]string // why nothing is read; empty where it is no reason
 	failures int               // consecutive ones to reach the brokers
 	reached  time.Time         // when the last outage ended
