@@ -16,7 +16,7 @@ import (
 
 const oldRowsMissing = "old_rows_missing"
 
-var errCountGrew = errors.New("an earlier audit found some of them missing, and retention has changed their count during this audit; run the audit again")
+var errCountGrew = errors.New("retention was extending their newest count during this audit; run the audit again")
 
 // expiredFacts compares a sink with the row counts that retention has stored for a partition.
 type expiredFacts struct {
@@ -26,6 +26,7 @@ type expiredFacts struct {
 	span    record.Span // in which they are missing
 	erased  int64       // rows that are missing too, and that forget requests may have removed
 	extra   int64       // rows beyond those that retention has counted
+	whole   bool        // the rows of every applicable count were counted
 	err     error
 
 	returned  []int64 // erased offsets that have rows again
@@ -50,6 +51,8 @@ func (a *auditor) countExpired(ctx context.Context) {
 				written.Union(h.Noted)
 				h.expired = expiredFacts{offsets: written.Within(record.Span{From: h.Deleted.To, To: f.Chain.Genesis}).Len(), err: got.err}
 				a.checkCounts(ctx, &f, i, got.counts)
+			} else { // a chain can also begin after offset 0 without any retention
+				h.expired.whole = len(got.counts) == 0 && got.err == nil && h.unusable == "" && !sinks.KeepsLatest(a.Sinks[i].Sink)
 			}
 		}
 		return nil
@@ -60,12 +63,15 @@ func (a *auditor) countExpired(ctx context.Context) {
 }
 
 // checkCounts compares sink i with those of the stored counts that apply to it. It leaves out those that retention has added
-// or extended during the audit, because the audit's other facts are from before that.
+// or extended during the audit, because the audit's other facts are from before that. An extended count also has offsets that
+// were already older than raw, so leaving it out is an error if the audit should have counted their rows.
 func (a *auditor) checkCounts(ctx context.Context, f *PartitionFacts, i int, stored []proof.Count) {
 	h := &f.Sinks[i]
 	counts := a.applicable(f, i, stored)
 	h.expired.partial = len(counts) < len(stored)
+	extended := false
 	if n := slices.IndexFunc(counts, func(c proof.Count) bool { return c.To > f.Chain.Genesis }); n >= 0 {
+		extended = counts[n].From < f.Chain.Genesis
 		hasKnownLoss := counts[n].From < h.progress.Recount && h.progress.Recount <= f.Chain.Genesis
 		if hasKnownLoss {
 			h.expired.err = errCountGrew
@@ -75,6 +81,21 @@ func (a *auditor) checkCounts(ctx context.Context, f *PartitionFacts, i int, sto
 	}
 	h.expired.partial = h.expired.partial || offsetsIn(counts) < h.expired.offsets
 	a.compareCounts(ctx, f, i, counts)
+	if extended && a.readsAll() {
+		h.expired.err = cmp.Or(h.expired.err, errCountGrew)
+	}
+	h.expired.whole = !extended && h.expired.err == nil && h.expired.counted == offsetsIn(counts) && !sinks.KeepsLatest(a.Sinks[i].Sink)
+}
+
+// countedOldRows reports whether the audit has compared sink i with every stored count of a partition that applies to it.
+func (j *judge) countedOldRows(f *PartitionFacts, i int) bool {
+	switch {
+	case j.facts.Sole:
+		return false
+	case f.Chain == nil: // raw has never had the partition
+		return true
+	}
+	return len(f.Chain.Damage) == 0 && (f.Chain.Genesis == 0 || f.Sinks[i].expired.whole)
 }
 
 // applicable returns the counts of the rows that sink i should still have.

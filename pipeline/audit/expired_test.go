@@ -146,3 +146,38 @@ func TestAnAuditIsIncompleteIfItCannotRecountAKnownLoss(t *testing.T) {
 		t.Errorf("after the loss was accepted: %+v, want no finding", e)
 	}
 }
+
+func TestAnAuditOfAllRowsIsIncompleteIfItSkipsTheNewestCount_Slow(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		counts  []record.Span // raw begins at 50
+		rows    bool
+		verdict Verdict
+		counted bool
+	}{
+		{"all counts apply", []record.Span{{From: 20, To: 50}}, true, Accounted, true},
+		{"a further count was added", []record.Span{{From: 20, To: 50}, {From: 50, To: 60}}, true, Accounted, true},
+		{"the newest count was extended", []record.Span{{From: 20, To: 30}, {From: 30, To: 60}}, true, Incomplete, false},
+		{"a plain audit", []record.Span{{From: 20, To: 50}}, false, Accounted, false},
+		{"a plain audit during retention", []record.Span{{From: 20, To: 60}}, false, Accounted, false},
+	} {
+		w := newWorld(t, "file://"+t.TempDir())
+		w.lake(except())
+		w.opt.Rows, w.opt.Values = c.rows, false
+		w.change(func(s *raw.Store) error { _, err := s.Drop(context.Background(), part, 50); return err })
+		sink := w.opt.Sinks[0]
+		rows, err := sink.Sink.Count(t.Context(), part, c.counts)
+		w.check(err)
+		var stored []proof.Count
+		for i, span := range c.counts {
+			count := proof.Count{Span: span, Counted: w.wrote, Rows: map[string]int64{sink.Name: rows[i]}}
+			w.check(proof.Store{Bucket: w.bucket, Stream: "orders"}.AddCount(t.Context(), part, stored, count))
+			stored = append(stored, count)
+		}
+		r := w.run(nil)
+		named := len(r.Unchecked) == 1 && r.Unchecked[0].Sink == sink.Name
+		if r.Verdict != c.verdict || named != (c.verdict == Incomplete) || r.Sinks[0].OldRowsCounted != c.counted {
+			t.Errorf("%s: %s with %+v and unchecked %+v; want %s, and counted = %v", c.name, r.Verdict, r.Sinks[0], r.Unchecked, c.verdict, c.counted)
+		}
+	}
+}

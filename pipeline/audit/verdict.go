@@ -31,6 +31,10 @@ type SinkVerdict struct {
 	Expired        int64 `json:"expired,omitempty"`         // offsets that it has written, and raw no longer has
 	ExpiredCounted int64 `json:"expired_counted,omitempty"` // of those, the ones whose rows were counted
 
+	// OldRowsCounted means that this audit has counted the rows of every stored count that applies to the sink, so that it has
+	// reported any loss among them. It is false for a replica that may have rows older than raw, since those have no counts.
+	OldRowsCounted bool `json:"old_rows_counted"`
+
 	// CompletePass is when the last comparison of a whole replica began. It may have taken several audits.
 	CompletePass time.Time `json:"complete_pass,omitzero"`
 
@@ -47,7 +51,9 @@ func (j *judge) sinkVerdicts() {
 	j.report.Sinks = []SinkVerdict{}
 	for i, s := range j.facts.Sinks {
 		v := SinkVerdict{Name: s.Name, Verdict: Accounted, Share: 1, CompletePass: oldestPass(s.passes.all())}
+		v.OldRowsCounted = s.readable() && len(j.facts.Damage) == 0 // damage can hide a partition
 		for n, f := range j.facts.Partitions {
+			v.OldRowsCounted = v.OldRowsCounted && j.countedOldRows(&f, i)
 			if f.Chain != nil {
 				j.addOffsets(&v, &f, &f.Sinks[i], j.report.Partitions[n].Sinks[i].Rows != nil)
 			}
