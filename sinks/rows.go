@@ -58,6 +58,36 @@ type RowLayout struct {
 	OmitsFields bool
 	// Renamed pairs the names that one column, or one member of a struct, has had. Its field may have any of them.
 	Renamed [][2]string
+	// Periods has the table's columns that hold the period of another column. They are not among Columns.
+	Periods []StoredPeriod
+}
+
+// StoredPeriod is a partition column such as Delta's _twg_day, which has one value for all rows of a file.
+type StoredPeriod struct {
+	Name   string
+	Of     string // the column with the date or time; empty if the table no longer has it
+	Format string // of the period in UTC, as a layout of package time
+	Text   string // the stored value; empty for null
+}
+
+// TextFor returns the Text that a row should have, given its value in the column Of. It returns false if that is no
+// date or time, and not null.
+func (p StoredPeriod) TextFor(v Value) (string, bool) {
+	var at time.Time
+	switch v.Kind {
+	case ValueNull:
+		return "", true
+	case ValueDate:
+		at = time.Unix(v.Int*24*60*60, 0).UTC()
+	case ValueTimestamp, ValueLocalTimestamp:
+		at = time.Unix(v.Int, 0).UTC()
+	default:
+		return "", false
+	}
+	if at.Year() < 1 || at.Year() > 9999 {
+		return "", true
+	}
+	return at.Format(p.Format), true
 }
 
 // StoredColumn is a top-level column, including those for metadata.

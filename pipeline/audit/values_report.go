@@ -34,7 +34,7 @@ type FieldReport struct {
 	Sink   string `json:"sink"`
 	Topic  string `json:"topic"`
 	Field  string `json:"field"`
-	Status string `json:"status"` // misfit, extra, dropped, null, ignored, default, foreign, no_metadata or unavailable
+	Status string `json:"status"` // misfit, extra, dropped, null, ignored, default, foreign, no_metadata, no_time or unavailable
 	Values int64  `json:"values"`
 }
 
@@ -47,6 +47,7 @@ type ComparedReport struct {
 var fieldStatuses = map[compare.Outcome]string{
 	compare.Misfit: "misfit", compare.Extra: "extra", compare.Dropped: "dropped", compare.ReadAsNull: "null", compare.Ignored: "ignored",
 	compare.Defaulted: "default", compare.Unexplained: "foreign", compare.NoMetadata: "no_metadata", compare.Unavailable: "unavailable",
+	compare.NoTime: "no_time",
 }
 
 var statusTexts = map[string]string{
@@ -58,6 +59,7 @@ var statusTexts = map[string]string{
 	"default":     "not compared: the record has no value and the column has a default",
 	"foreign":     "not compared: no compared record has such a field",
 	"no_metadata": "not compared: null, as in rows written with metadata: key",
+	"no_time":     "not compared: the column that it is computed from is gone, or has no date or time",
 	"unavailable": "not compared: the record leaves it unchanged, and raw has no earlier value for its key",
 }
 

@@ -109,6 +109,7 @@ func (v *view) file(a *txlog.Add) upsert.File {
 		Foreign: foreignRows(a.Path) || v.UserDefined, Loaded: !foreignRows(a.Path), Shared: v.Shared(a)}}
 	columns := v.Definition
 	f.Constants = func() []datum.Value { return columns.Constants(a) }
+	f.Periods = func() []sinks.StoredPeriod { return columns.Periods(a) }
 	var read atomic.Pointer[roaring.Bitmap]
 	f.Hidden = func(ctx context.Context) (*roaring.Bitmap, error) {
 		if read.Load() != nil {

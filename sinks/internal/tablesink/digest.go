@@ -47,10 +47,14 @@ func (s *Scan) digestsOf(ctx context.Context, view rowView, found located, share
 			if err != nil {
 				return nil, err
 			}
+			layout := d.Layout
+			if layout != nil && !d.WithinPeriods(i, layout.Periods) { // digests leave them out, so the rows must be compared
+				layout = nil
+			}
 			for p, at := range wanted {
 				rows := rowdigest.Rows{Partition: p, Digests: parquetfile.Select(sums, at)}
 				if !shared[p] {
-					rows.Layout = d.Layout
+					rows.Layout = layout
 				}
 				all = append(all, rows)
 			}

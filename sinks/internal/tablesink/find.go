@@ -33,6 +33,8 @@ type File struct {
 	Deleted func(context.Context) ([]int64, error)
 	// Constants returns the named values that readers take from the table's metadata for all rows. It may be nil.
 	Constants func() []sinks.Value
+	// Periods returns its values in the columns that hold a period. It may be nil.
+	Periods func() []sinks.StoredPeriod
 }
 
 // ID identifies the file in a memo.

@@ -162,6 +162,9 @@ func (v *rowView) describe(l sinks.RowLayout) {
 		l.Renamed = v.renamed
 	}
 	l.OmitsFields = v.table.Closed()
+	if v.file.Periods != nil {
+		l.Periods = v.file.Periods()
+	}
 	if v.file.Constants != nil { // other engines leave these columns out of their files
 		v.constants, l.Columns = v.file.Constants(), slices.Clip(l.Columns)
 	}

@@ -178,6 +178,7 @@ func (c *Comparer) HasID(row sinks.StoredRow, id record.ID) bool {
 func (c *Comparer) Compare(ctx context.Context, r Record, row sinks.StoredRow, result *Result) error {
 	p := c.pair(r, row, result)
 	p.metadata()
+	p.periods()
 	var err error
 	if row.Layout.Typed {
 		err = p.fields(ctx)

@@ -30,6 +30,7 @@ func (c *Comparer) CompareDerived(ctx context.Context, r Record, want column.Val
 	}
 	p := c.pair(r, row, result)
 	p.metadata()
+	p.periods()
 	p.tombstone(r.Value == nil)
 	for _, f := range want.Type().Fields {
 		result.feed(f.Name)

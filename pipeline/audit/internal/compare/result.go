@@ -33,6 +33,7 @@ const (
 	ReadAsNull                     // a query has read a field as null, because its value does not fit its column
 	Untruncated                    // a table with one row per key has rows that a truncate event should have removed
 	Merged                         // a record replaces or deletes the row of another source row
+	NoTime                         // a column holds the period of another one, which is gone or has no date or time
 )
 
 // Limits of a Result. Producers choose field names, so their number and length are unbounded.
