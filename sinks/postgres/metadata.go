@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -45,6 +46,60 @@ func (s *Sink) addNewParts(ctx context.Context, ss *session, t *table) error {
 	_, err := ss.batch(ctx, sql("SET LOCAL lock_timeout = '200ms'"), sql(addColumnsSQL(t, t.lacks)))
 	t.lacks = nil
 	return err
+}
+
+// omits reports whether a column is one of twgd's metadata columns that the table's rows no longer fill.
+func (t *table) omits(name string) bool { return !t.metadata.Has(metacol.PartOf(name)) }
+
+// assumeNullable sets t.relaxed, and changes columns as if the table was altered, so that it is checked first.
+func (t *table) assumeNullable(columns map[string]found) {
+	for _, name := range slices.Sorted(maps.Keys(columns)) {
+		c := columns[name]
+		if t.omits(name) && c.notNull && !c.filled {
+			c.notNull = false
+			columns[name] = c
+			t.relaxed = append(t.relaxed, name)
+		}
+	}
+}
+
+// relaxOmitted drops the constraints that assumeNullable has left out. twgd creates most metadata columns with NOT NULL.
+func (s *Sink) relaxOmitted(ctx context.Context, ss *session, t *table) error {
+	if len(t.relaxed) == 0 {
+		return nil
+	}
+	primary, _, err := uniqueIndexes(ctx, ss, t)
+	if err != nil {
+		return err
+	}
+	if err := s.checkRelaxable(t, t.relaxed, primary); err != nil || t.readOnly {
+		return err
+	}
+	_, err = ss.batch(ctx, sql("SET LOCAL lock_timeout = '200ms'"), sql(dropNotNullSQL(t, t.relaxed)))
+	return err
+}
+
+// checkRelaxable returns why the sink cannot drop the NOT NULL of some omitted metadata columns.
+func (s *Sink) checkRelaxable(t *table, columns, primary []string) error {
+	for _, name := range columns {
+		if slices.Contains(primary, name) {
+			return s.blocks("table %s: metadata: %s omits the column %s of its primary key; set metadata: source, or give the table another key",
+				t.name, s.opts.policy().Metadata, name)
+		}
+	}
+	if len(columns) > 0 && (!s.opts.Create || !t.owned) {
+		return s.blocks("table %s: column %s is not null, but metadata: %s omits it; set create: true and let the user own the table, or have the owner run: %s;",
+			t.name, columns[0], s.opts.policy().Metadata, dropNotNullSQL(t, columns))
+	}
+	return nil
+}
+
+func dropNotNullSQL(t *table, columns []string) string {
+	steps := make([]string, len(columns))
+	for i, name := range columns {
+		steps[i] = "ALTER " + quote(name) + " DROP NOT NULL"
+	}
+	return "ALTER TABLE " + t.name.sql() + " " + strings.Join(steps, ", ")
 }
 
 // movableSQL lists the columns of an ordinary table in their order. The last value says whether a column can be

@@ -36,6 +36,8 @@ type table struct {
 	claims        claims
 	checkedClaims sync.Map // has the names of the columns that commits have claimed since Open
 
+	relaxed []string // the omitted metadata columns whose NOT NULL Open drops; a read-only Open only assumes that
+
 	readOnly bool     // Open must not create or alter it
 	latest   *Latest  // nil if it has a row for each record; otherwise the fields below apply
 	key      []found  // sorted by name; empty until the first row of a new table
@@ -128,6 +130,9 @@ func (s *Sink) open(ctx context.Context, ss *session, readOnly bool) (*table, er
 		return nil, err
 	}
 	if err := s.inspect(ctx, ss, t); err != nil {
+		return nil, err
+	}
+	if err := s.relaxOmitted(ctx, ss, t); err != nil {
 		return nil, err
 	}
 	if t.latest != nil {
@@ -373,6 +378,7 @@ func (s *Sink) fit(t *table, rows [][][]byte) error {
 	if s.opts.ValueAs == Typed {
 		t.metadata = s.opts.policy().ForTable(func(name string) bool { return columns[name].name != "" })
 		s.opts.assumeNewParts(t, columns)
+		t.assumeNullable(columns)
 	}
 	if t.latest != nil {
 		problems = s.opts.assumeColumns(t, columns)

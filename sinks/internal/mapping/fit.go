@@ -34,7 +34,7 @@ type NotNull struct {
 	Level int16 // the definition level that means null
 }
 
-// Fit maps the columns of a file that twgd has encoded. Columns are added and widened, but never
+// Fit maps the columns of a file that twgd has encoded. Columns are added, widened or made optional, but never
 // dropped or renamed. The error says which column cannot take its field.
 func (t *Table) Fit(file *schema.Schema) (Fit, error) {
 	f := fitter{Table: t, lastID: t.meta.LastColumnID, paths: paths{}}
@@ -92,12 +92,17 @@ func (f *fitter) members(g *schema.GroupNode, columns []iceberg.NestedField, at 
 		names[i] = g.Field(i).Name()
 	}
 	matched := f.match(columns, names)
+	columns, nodes := slices.Clone(columns), make([]schema.Node, len(names))
 	for j, c := range columns {
-		if c.Required && c.WriteDefault == nil && !slices.Contains(matched, j) {
+		switch {
+		case !c.Required || c.WriteDefault != nil || slices.Contains(matched, j):
+		case at.path == "" && f.mayRelax(c):
+			columns[j].Required = false
+			f.out.Changes = append(f.out.Changes, "make column "+c.Name+" optional")
+		default:
 			f.out.Unfilled = append(f.out.Unfilled, at.path+c.Name)
 		}
 	}
-	columns, nodes := slices.Clone(columns), make([]schema.Node, len(names))
 	for i, j := range matched {
 		if j < 0 {
 			collides := func(name string) bool { return f.delta == nil && f.paths.collides(at.path+name, g.Field(i)) }
@@ -107,6 +112,12 @@ func (f *fitter) members(g *schema.GroupNode, columns []iceberg.NestedField, at 
 		columns[j], nodes[i] = f.column(g.Field(i), columns[j], at)
 	}
 	return columns, nodes
+}
+
+// mayRelax reports whether a top-level column may stop being required: it is one that an Iceberg table got for metadata
+// which the sink can omit later. twgd creates no required columns in Delta tables.
+func (f *fitter) mayRelax(c iceberg.NestedField) bool {
+	return f.delta == nil && metacol.PartOf(c.Name) != 0 && !slices.Contains(f.schema.IdentifierFieldIDs, c.ID)
 }
 
 // column maps a node to c, which has no type if it is new.
