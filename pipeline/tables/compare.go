@@ -57,54 +57,101 @@ func tokensOfRules(rules map[string]string) map[string]string {
 	return rules
 }
 
-// Compare describes how the rows of a recorded plan differ from those of the configured one, if the stream's values have
-// this shape. The empty hash stands for no query.
-func (t *Tap) Compare(ctx context.Context, hash string, stream *column.Shape) (change.Difference, error) {
-	d, err := t.compare(ctx, hash, stream)
+// Compare describes how the rows of a recorded plan differ from those of the configured one, for a topic whose values
+// have this shape. The empty hash stands for no query.
+func (t *Tap) Compare(ctx context.Context, hash, topic string, stream *column.Shape) (change.Difference, error) {
+	d, err := t.compare(ctx, hash, topic, stream)
 	if cannotRun(err) {
 		return change.Difference{Other: true, Cause: "the queries cannot be compared: " + err.Error()}, nil
 	}
 	return d, err
 }
 
-func (t *Tap) compare(ctx context.Context, hash string, stream *column.Shape) (d change.Difference, _ error) {
-	was, err := t.outline(ctx, hash, stream)
+func (t *Tap) compare(ctx context.Context, hash, topic string, stream *column.Shape) (d change.Difference, err error) {
+	c := comparison{tap: t, topic: topic}
+	c.was, err = t.outline(ctx, hash, stream)
 	if err != nil {
 		return d, err
 	}
-	now, err := t.outline(ctx, t.Plan(), stream)
+	c.now, err = t.outline(ctx, t.Plan(), stream)
 	if err != nil {
 		return d, err
 	}
-	if was.selection != now.selection || was.plan.readsOtherwiseIn(now.plan) {
+	if c.was.selection != c.now.selection || c.was.plan.readsOtherwiseIn(c.now.plan) {
 		d.AddOther("a filter, a join, a rule or table_misfits has changed")
 	}
-	for _, f := range now.shape.Fields {
-		if was.shape.Index(f.Name) < 0 {
+	if err := c.addNewColumns(ctx, &d); err != nil {
+		return d, err
+	}
+	if err := c.addStoredColumns(ctx, &d); err != nil {
+		return d, err
+	}
+	c.addExtra(&d)
+	return d, nil
+}
+
+// comparison compares the rows that two plans yield for one topic.
+type comparison struct {
+	tap      *Tap // has the plan of now
+	topic    string
+	was, now planOutline
+}
+
+// addNewColumns adds the columns that only the new plan has, unless they are null in all rows of the topic.
+func (c *comparison) addNewColumns(ctx context.Context, d *change.Difference) error {
+	for _, f := range c.now.shape.Fields {
+		if c.was.shape.Index(f.Name) >= 0 {
+			continue
+		}
+		null, err := c.isNull(ctx, f.Name)
+		if err != nil {
+			return err
+		}
+		if !null {
 			d.AddOther("column " + f.Name + " is new")
 		}
 	}
-	for _, f := range was.shape.Fields {
-		switch {
-		case now.shape.Index(f.Name) < 0:
-			d.AddColumn(f.Name, "column "+f.Name+" is removed")
-		case f.Name == column.RowIndex, was.formula(f.Name) != "" && was.formula(f.Name) == now.formula(f.Name):
-		default:
-			mask, cause, err := t.maskOf(ctx, was, now, f.Name)
-			if err != nil {
-				return d, err
-			}
-			d.AddColumn(f.Name, cause)
-			if cause == "" {
-				d.Masks = append(d.Masks, mask)
-			}
+	return nil
+}
+
+// addStoredColumns adds the columns that the new plan removes, or gives other values.
+func (c *comparison) addStoredColumns(ctx context.Context, d *change.Difference) error {
+	for _, f := range c.was.shape.Fields {
+		stays := c.now.shape.Index(f.Name) >= 0
+		sameFormula := c.was.formula(f.Name) != "" && c.was.formula(f.Name) == c.now.formula(f.Name)
+		if stays && (sameFormula || f.Name == column.RowIndex) {
+			continue
+		}
+		mask, cause, err := c.maskOf(ctx, f)
+		if err != nil {
+			return err
+		}
+		d.AddColumn(f.Name, cause)
+		if cause == "" {
+			d.Masks = append(d.Masks, mask)
 		}
 	}
-	hasExtra := was.shape.Index(column.Extra) >= 0 && now.shape.Index(column.Extra) >= 0
-	if hasExtra && !slices.Equal(was.hiddenExcept(d.Masks), now.hiddenExcept(d.Masks)) {
-		d.AddOther("the query removes other fields from " + column.Extra)
+	return nil
+}
+
+// addExtra adds the fields that only one of the plans removes from _extra, apart from those of the masks so far.
+func (c *comparison) addExtra(d *change.Difference) {
+	if c.was.shape.Index(column.Extra) < 0 || c.now.shape.Index(column.Extra) < 0 {
+		return
 	}
-	return d, nil
+	was, now := c.was.hiddenExcept(d.Masks), c.now.hiddenExcept(d.Masks)
+	for _, name := range was {
+		if !slices.Contains(now, name) {
+			d.AddOther("an earlier query has removed other fields from " + column.Extra)
+		}
+	}
+	for _, name := range now {
+		unmaskable := slices.ContainsFunc(d.Columns, func(other string) bool { return strings.EqualFold(other, name) })
+		if !slices.Contains(was, name) && !unmaskable {
+			d.AddColumn(column.Extra, "")
+			d.Masks = append(d.Masks, ability.MaskedColumn{Name: name, Field: column.Field{Name: name}, OnlyInExtra: true})
+		}
+	}
 }
 
 // planOutline is what a plan makes of a stream's columns.
@@ -170,30 +217,90 @@ func (p *plan) readsOtherwiseIn(other *plan) bool {
 	})
 }
 
-// maskOf returns the mask that gives the rows of one plan the values of a column in another, or why there is none.
-func (t *Tap) maskOf(ctx context.Context, was, now planOutline, name string) (mask ability.MaskedColumn, cause string, _ error) {
-	copied := was.fieldsNamed(was.formula(name))
-	switch {
-	case len(copied) == 0:
-		return mask, "an earlier query has computed column " + name, nil
-	case len(copied) > 1:
-		return mask, fmt.Sprintf("the records have the fields %s and %s, whose names differ only in case", copied[0].Name, copied[1].Name), nil
+// expression is a column of the new plan, reduced to what computes it.
+type expression struct {
+	nodes     []node
+	separable bool     // nodes is valid
+	fields    []string // that it reads, in lower case; the topic's name is the same in all rows, and is left out
+}
+
+func (c *comparison) expressionOf(ctx context.Context, name string) (e expression, _ error) {
+	formula, err := c.tap.Formula(ctx, c.tap.Plan(), []string{name})
+	if err != nil {
+		return e, err
 	}
-	mask = ability.MaskedColumn{Name: name, Field: copied[0], Type: now.shape.Fields[now.shape.Index(name)].Type}
-	if !isScalar(mask.Field.Type) || !isScalar(mask.Type) {
-		return mask, "column " + name + " is a struct, a list, a map or JSON", nil
+	slices.Sort(formula.Fields)
+	e.fields = slices.DeleteFunc(slices.Compact(formula.Fields), func(field string) bool { return field == topicColumn })
+	e.nodes, e.separable, err = c.tap.graph.nodesFor(ctx, c.now.plan, name)
+	return e, err
+}
+
+// isNull reports whether the new plan certainly gives a column no value in the topic: it reads nothing, or only the field
+// of its own name, which the topic lacks.
+func (c *comparison) isNull(ctx context.Context, name string) (bool, error) {
+	e, err := c.expressionOf(ctx, name)
+	hasInput := func(field string) bool {
+		return !strings.EqualFold(field, name) || len(c.now.fieldsNamed(field)) > 0 || strings.HasPrefix(field, "_") // such as metadata
 	}
-	formula, err := t.Formula(ctx, t.Plan(), []string{name})
+	if err != nil || !e.separable || len(e.nodes) == 0 || slices.ContainsFunc(e.fields, hasInput) {
+		return false, err
+	}
+	mask, err := c.tap.graph.compileMask(ctx, e.nodes, c.topic, unreadField)
+	if cannotRun(err) {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	value, err := mask([]byte("null"))
+	return err == nil && value.Null(), err
+}
+
+// unreadField is the input of an expression that reads no field of the stream.
+var unreadField = column.Field{Name: "unread input", Type: column.Type{Kind: column.Text}}
+
+// maskOf returns the mask that gives a stored column the values of the new plan, or why there is none.
+func (c *comparison) maskOf(ctx context.Context, stored column.Field) (mask ability.MaskedColumn, cause string, _ error) {
+	name := stored.Name
+	mask = ability.MaskedColumn{Name: name, Field: stored, Type: stored.Type}
+	copied := c.was.fieldsNamed(c.was.formula(name))
+	if len(copied) == 1 && strings.EqualFold(copied[0].Name, name) { // _extra may have the field under an alias
+		mask.Field = copied[0]
+	}
+	at := c.now.shape.Index(name)
+	if at < 0 && name == column.RowIndex {
+		return mask, "unnest was removed", nil
+	}
+	if at < 0 {
+		return mask, "", nil
+	}
+	mask.Type = c.now.shape.Fields[at].Type
+	if null, err := c.isNull(ctx, name); null || err != nil {
+		return mask, "", err
+	}
+	e, err := c.expressionOf(ctx, name)
 	if err != nil {
 		return mask, "", err
 	}
-	nodes, separable, err := t.graph.nodesFor(ctx, now.plan, name)
-	readsOthers := slices.ContainsFunc(formula.Fields, func(field string) bool { return !strings.EqualFold(field, mask.Field.Name) })
-	if err != nil || readsOthers || !separable {
-		return mask, fmt.Sprintf("column %s is not computed from the field %s alone", name, mask.Field.Name), err
+	constant := len(e.fields) == 0 && e.separable
+	switch {
+	case len(copied) == 1:
+		mask.Field = copied[0]
+	case constant:
+	case len(copied) == 0:
+		return mask, "an earlier query has computed column " + name, nil
+	default:
+		return mask, fmt.Sprintf("the records have the fields %s and %s, whose names differ only in case", copied[0].Name, copied[1].Name), nil
 	}
 	field := mask.Field
-	mask.Compile = func(ctx context.Context) (ability.MaskFunc, error) { return t.graph.compileMask(ctx, nodes, field) }
+	if !isScalar(field.Type) || !isScalar(mask.Type) {
+		return mask, "column " + name + " is a struct, a list, a map or JSON", nil
+	}
+	if !e.separable || slices.ContainsFunc(e.fields, func(other string) bool { return !strings.EqualFold(other, field.Name) }) {
+		return mask, fmt.Sprintf("column %s is not computed from the field %s alone", name, field.Name), nil
+	}
+	mask.Compile = func(ctx context.Context) (ability.MaskFunc, error) {
+		return c.tap.graph.compileMask(ctx, e.nodes, c.topic, field)
+	}
 	return mask, "", nil
 }
 

@@ -26,7 +26,7 @@ var peopleShape = &column.Shape{Fields: []column.Field{
 func edit(t *testing.T, was, now string) (*Tap, string) {
 	bucket := storetest.NewFaultBucket()
 	open := func(query string) *Tap {
-		d := Definitions{Stream: "s"}
+		d := Definitions{Stream: "s", Infers: true}
 		var last string
 		for text := range strings.SplitSeq(query, ";") {
 			if text != "" {
@@ -49,7 +49,7 @@ func edit(t *testing.T, was, now string) (*Tap, string) {
 
 func differenceOf(t *testing.T, was, now string) change.Difference {
 	tap, hash := edit(t, was, now)
-	d, err := tap.Compare(t.Context(), hash, peopleShape)
+	d, err := tap.Compare(t.Context(), hash, "people", peopleShape)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,13 +84,23 @@ func TestOnlyAColumnThatIsComputedFromItselfHasAMask(t *testing.T) {
 		{hashed, "select * replace (upper(email) as email) from s", "eMail", "an earlier query has computed"},
 		{hashed, "", "eMail", "an earlier query has computed"},
 		{"", "select * replace (md5(email || id) as email) from s", "eMail", "alone"},
-		{"", "select * replace (md5(email || __kafka_topic) as email) from s", "eMail", "alone"},
+		{"", "select * replace (md5(email || __kafka_topic) as email) from s", "eMail", ""},
+		{"", "select * replace (md5(email || __kafka_partition) as email) from s", "eMail", "alone"},
+		{hashed, "select * replace (null as email) from s", "eMail", ""},
+		{hashed, "select * replace ('hidden' as email) from s", "eMail", ""},
+		{hashed, "select * except (email) from s", "eMail", ""},
+		{"", "select * replace (null::json as doc) from s", "doc", ""},
+		{"", "select id, born, mass from s", "eMail doc _extra", ""},
+		{"", "select * rename (email as mail) from s", "eMail", "is new"},
+		{"", `select * replace (case when __kafka_topic = 'cards' then md5("card") else "card" end as "card") from s`, "_extra", ""},
+		{"", `select * replace (coalesce("card", 'none') as "card") from s`, "_extra", "is new"},
+		{`select * except ("card") from s`, "select * from s", "", "other fields from _extra"},
 		{"", "select * replace (md5(header('h')) as email) from s", "eMail", "alone"},
 		{"", "select * replace (doc->'a' as doc) from s", "doc", "JSON"},
 		{"", hashed + " where id > 1", "eMail", "a filter"},
 		{"select * from s where email <> ''", hashed + "; select * from t0 where email <> ''", "eMail", "a filter"},
-		{"", "select * except (born) from s", "born", "is removed"},
-		{"", `select * except ("card") from s`, "", "other fields from _extra"},
+		{"", "select * except (born) from s", "born", ""},
+		{"", `select * except ("card") from s`, "_extra", ""},
 		{"", "select *, id + 1 as next from s", "", "is new"},
 		{"select *, md5(email) from s", "select *, md5(born::text) from s", "md5", "an earlier query has computed"},
 	} {
@@ -109,6 +119,10 @@ func TestAMaskComputesItsColumnFromAStoredValue(t *testing.T) {
 		{"", "select * replace (coalesce(s.email, 'none') as email) from s", `null`, `"none"`},
 		{"", "select * replace (coalesce(email, 'none') as email) from s", `{"a":1}`, `"none"`},
 		{"", "select * replace ('hidden' as email) from s", `"a@x"`, `"hidden"`},
+		{"select * replace (md5(email) as email) from s", "select * replace ('hidden' as email) from s", `"0cc1"`, `"hidden"`},
+		{"", "select * replace (case when __kafka_topic = 'people' then upper(email) else email end as email) from s", `"a@x"`, `"A@X"`},
+		{"", "select * replace (case when __kafka_topic = 'other' then upper(email) else email end as email) from s", `"a@x"`, `"a@x"`},
+		{"", "select * from s; select * replace (email || __kafka_topic as email) from (select * from t0) as r", `"a"`, `"apeople"`},
 		{"", "select * replace (email::bigint as email) from s", `"a@x"`, `null`},
 		{"", "select * replace (extract(year from born)::bigint as born) from s", `"1970-05-06"`, `1970`},
 		{"", "select * replace (mass::text as mass) from s", "1" + strings.Repeat("0", 30), `"1e+30"`},

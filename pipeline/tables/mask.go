@@ -13,6 +13,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	jsoncodec "github.com/stream-arrow/twgd/pipeline/codec/json"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/sql"
+	"github.com/stream-arrow/twgd/sinks"
 )
 
 // This file computes one column of a plan from a stored value, without the record.
@@ -38,13 +39,14 @@ func (g *Graph) nodesFor(ctx context.Context, p *plan, name string) (nodes []nod
 // maskProgram runs the result of nodesFor on one value at a time.
 type maskProgram struct {
 	decode func(value []byte) error // appends to input
+	topic  string
 	input  *column.Batch
 	stages []compiled
 	null   *column.Column // has one null of the result's type
 }
 
 // compileMask is the value of ability.MaskedColumn.Compile.
-func (g *Graph) compileMask(ctx context.Context, nodes []node, field column.Field) (ability.MaskFunc, error) {
+func (g *Graph) compileMask(ctx context.Context, nodes []node, topic string, field column.Field) (ability.MaskFunc, error) {
 	// The stream's column options are left out, because they describe records and not stored values.
 	extra := column.Field{Name: column.Extra, Type: column.Type{Kind: column.JSON}}
 	shape := &column.Shape{Fields: []column.Field{field, extra}}
@@ -52,7 +54,7 @@ func (g *Graph) compileMask(ctx context.Context, nodes []node, field column.Fiel
 	if err != nil {
 		return nil, err
 	}
-	m := &maskProgram{input: column.NewBatch(shape)}
+	m := &maskProgram{topic: topic, input: column.NewBatch(shape)}
 	name := column.AppendQuoted(nil, []byte(field.Name))
 	m.decode = func(value []byte) error {
 		return decoder.Append(m.input, fmt.Appendf(nil, "{%s:%s}", name, withExponent(value, field.Type.Kind)))
@@ -68,6 +70,9 @@ func (g *Graph) compileMask(ctx context.Context, nodes []node, field column.Fiel
 			return nil, err
 		}
 		m.stages = append(m.stages, compiled{Program: program, shape: shape, out: column.NewBatch(shape)})
+	}
+	if len(shape.Fields) == 0 {
+		return nil, &sinks.Error{Kind: sinks.Blocked, Reason: "the column has no type until its field arrives"}
 	}
 	m.null = column.New(shape.Fields[0].Type)
 	m.null.AppendNull()
@@ -96,7 +101,7 @@ func (m *maskProgram) run(ctx context.Context, value []byte) (column.Value, erro
 			return column.Value{}, err
 		}
 	}
-	rows := sql.Rows{Records: []record.Record{{Value: value}}, Values: m.input}
+	rows := sql.Rows{Partition: record.Partition{Topic: m.topic}, Records: []record.Record{{Value: value}}, Values: m.input}
 	for _, stage := range m.stages {
 		stage.out.Truncate(0)
 		result, err := stage.Run(ctx, rows, stage.out)

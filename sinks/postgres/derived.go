@@ -41,6 +41,9 @@ func (d *diagnosis) keptNotes() (notes []string) {
 	}
 	t := d.table
 	fed := d.fedColumns()
+	for _, c := range d.nulledColumns() {
+		fed = append(fed, c.name)
+	}
 	for _, name := range slices.Sorted(maps.Keys(t.others)) {
 		c := t.others[name]
 		marked := c.added || slices.Contains(d.unmarked(), name)
@@ -54,8 +57,8 @@ func (d *diagnosis) keptNotes() (notes []string) {
 }
 
 // obsoleteColumns returns the columns that a rewrite sets to null: those that the sink has
-// added for a field of an earlier query. Other columns may hold the user's own data, so they
-// only cause a warning.
+// added for a field of an earlier query, or for metadata that it now omits. Other columns may
+// hold the user's own data, so they only cause a warning.
 func (w *writer) obsoleteColumns() (obsolete []string) {
 	s := w.load.sink
 	if s.opts.ValueAs != Typed {
@@ -64,6 +67,8 @@ func (w *writer) obsoleteColumns() (obsolete []string) {
 	var kept []string
 	for _, name := range slices.Sorted(maps.Keys(w.table.others)) {
 		switch c := w.table.others[name]; {
+		case w.table.omits(name) && !c.notNull && !c.filled:
+			obsolete = append(obsolete, name)
 		case c.generated || reservedColumn(name) || slices.Contains(w.staged, target{c.name, c.sqlType}):
 		case c.added && !c.required() && !c.hasDefault():
 			obsolete = append(obsolete, name)

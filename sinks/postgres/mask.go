@@ -30,7 +30,7 @@ func (d *diagnosis) hasExtra() bool { return d.table.others[column.Extra].sqlTyp
 
 // awaitsType reports whether a masked column gets another type after the mask.
 func (d *diagnosis) awaitsType(c ability.MaskedColumn) bool {
-	return slices.ContainsFunc(d.retypings(), func(r retyping) bool { return r.field == c.Name })
+	return !c.Removes() && slices.ContainsFunc(d.retypings(), func(r retyping) bool { return r.field == c.Name })
 }
 
 // checkMask sets d.Masked and d.Unmaskable.
@@ -54,11 +54,14 @@ func (d *diagnosis) checkMask(ctx context.Context, ss *session) error {
 	if len(foreign) == 0 && d.hasOffsets() && !t.others[names[colOffset]].notNull {
 		foreign, err = ss.scan(ctx, sql("SELECT 1 FROM "+t.name.sql()+" WHERE __kafka_offset IS NULL LIMIT 1"))
 	}
+	required := slices.DeleteFunc(d.nulledColumns(), func(c found) bool { return !c.notNull })
 	switch {
 	case !allowed:
 		d.Unmaskable = fmt.Sprintf("twgd cannot write the table %s, which records the mask; grant CREATE on its schema, or access to that table", name{t.name.schema, marksTable})
 	case len(foreign) > 0 || !d.hasOffsets():
 		d.Unmaskable = fmt.Sprintf("table %s may have rows that this sink did not write", t.name)
+	case len(required) > 0:
+		d.Unmaskable = fmt.Sprintf("column %s of table %s is NOT NULL; drop the column or that constraint", required[0].name, t.name)
 	case !d.hasExtra() && slices.ContainsFunc(d.maskedColumns(), d.awaitsType):
 		d.Unmaskable = fmt.Sprintf("the mask changes the type of a column, which needs the jsonb column %s in table %s", column.Extra, t.name)
 	}
@@ -99,6 +102,9 @@ func (d *diagnosis) mask(ctx context.Context, ss *session) error {
 
 // maskColumn masks one column in the rows of one topic, and removes its field from _extra.
 func (d *diagnosis) maskColumn(ctx context.Context, ss *session, c ability.MaskedColumn) error {
+	if c.Removes() {
+		return d.removeValues(ctx, ss, c)
+	}
 	t := d.table
 	stored, hasColumn := t.find(c.Name)
 	values := retyping{table: t, column: stored, field: c.Name, to: homes[c.Type.Kind].sqlType, where: d.maskedRowsSQL(c)}
@@ -117,7 +123,7 @@ func (d *diagnosis) maskColumn(ctx context.Context, ss *session, c ability.Maske
 		return err
 	}
 	masked := convertedFunc + "(" + values.source + ")"
-	extra := fmt.Sprintf("(SELECT jsonb_object_agg(key, value) FROM jsonb_each(_extra) WHERE lower(key) <> ALL (%s::text[]))", literal(strings.ToLower(array(c.Keys()))))
+	extra := extraWithoutSQL(c)
 	if !hasColumn || d.awaitsType(c) { // the value waits in _extra, from where Retype restores it
 		member := "jsonb_strip_nulls(jsonb_build_object(" + literal(c.Name) + ", " + toJSONSQL(masked, values.to) + "))"
 		extra = "nullif(coalesce(" + extra + ", '{}') || " + member + ", '{}')"
@@ -131,6 +137,47 @@ func (d *diagnosis) maskColumn(ctx context.Context, ss *session, c ability.Maske
 		changes = append(changes, "_extra = "+extra)
 	}
 	return ss.execLong(ctx, "UPDATE "+t.name.sql()+" SET "+strings.Join(changes, ", ")+" WHERE "+values.where+"; "+dropConversions)
+}
+
+// extraWithoutSQL returns the value of _extra without the field of a masked column.
+func extraWithoutSQL(c ability.MaskedColumn) string {
+	return fmt.Sprintf("(SELECT jsonb_object_agg(key, value) FROM jsonb_each(_extra) WHERE lower(key) <> ALL (%s::text[]))", literal(strings.ToLower(array(c.Keys()))))
+}
+
+// nulledBy returns the column whose values a mask makes null, if the table has it.
+func (d *diagnosis) nulledBy(c ability.MaskedColumn) (found, bool) {
+	stored, exists := d.table.find(c.Name)
+	return stored, exists && c.Removes() && !c.OnlyInExtra && !stored.generated
+}
+
+// nulledColumns returns the columns whose values the goal's mask makes null.
+func (d *diagnosis) nulledColumns() (columns []found) {
+	if d.goal.Mask == nil {
+		return nil
+	}
+	for _, c := range d.maskedColumns() {
+		if stored, nulled := d.nulledBy(c); nulled {
+			columns = append(columns, stored)
+		}
+	}
+	return columns
+}
+
+// removeValues is maskColumn for a mask that makes all values null.
+func (d *diagnosis) removeValues(ctx context.Context, ss *session, c ability.MaskedColumn) error {
+	var changes, differs []string
+	if stored, nulled := d.nulledBy(c); nulled {
+		changes = append(changes, quote(stored.name)+" = NULL")
+		differs = append(differs, "num_nonnulls("+quote(stored.name)+") > 0")
+	}
+	if d.hasExtra() && c.Name != column.Extra {
+		changes = append(changes, "_extra = "+extraWithoutSQL(c))
+		differs = append(differs, "_extra IS DISTINCT FROM "+extraWithoutSQL(c))
+	}
+	if len(changes) == 0 {
+		return nil
+	}
+	return ss.execLong(ctx, "UPDATE "+d.table.name.sql()+" SET "+strings.Join(changes, ", ")+" WHERE "+d.maskedRowsSQL(c)+" AND ("+strings.Join(differs, " OR ")+")")
 }
 
 // maskedRowsSQL returns the condition for the rows to which the mask of a column applies.

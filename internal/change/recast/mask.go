@@ -23,7 +23,7 @@ type Masker struct {
 
 	stored *sinks.RowLayout // of the latest row
 	layout *sinks.RowLayout // stored, followed by the masked columns that it lacks
-	places []int            // of each of columns in layout
+	places []int            // of each of columns in layout; -1 if there is no value to remove
 	values []datum.Value
 }
 
@@ -70,7 +70,7 @@ func (m *Masker) locateColumns(stored *sinks.RowLayout) {
 	m.places = m.places[:0]
 	for _, masked := range m.columns {
 		at := slices.IndexFunc(layout.Columns, func(c sinks.StoredColumn) bool { return m.Holds(c.Name, masked.Name) })
-		if at < 0 {
+		if at < 0 && !masked.Removes() {
 			at = len(layout.Columns)
 			layout.Columns = append(layout.Columns, sinks.StoredColumn{Name: masked.Name})
 		}
@@ -92,16 +92,22 @@ func (m *Masker) valueOf(name string) *datum.Value {
 // maskColumn replaces the value of column i in the current row.
 func (m *Masker) maskColumn(ctx context.Context, i int) error {
 	c := &m.columns[i]
+	displaced, err := m.takeFromExtra(c)
+	if err != nil {
+		return err
+	}
+	if c.Removes() {
+		if m.places[i] >= 0 && !c.OnlyInExtra {
+			m.values[m.places[i]] = datum.Value{}
+		}
+		return nil
+	}
 	if m.funcs[i] == nil {
 		mask, err := c.Compile(ctx)
 		if err != nil {
 			return err
 		}
 		m.funcs[i] = mask
-	}
-	displaced, err := m.takeFromExtra(c)
-	if err != nil {
-		return err
 	}
 	value := m.values[m.places[i]]
 	if value.Kind == datum.Null { // an earlier change of the column's type may have moved the value

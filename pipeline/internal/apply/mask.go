@@ -144,7 +144,7 @@ func maskFor(stale []staleRows, begun *change.BegunMask) *ability.Mask {
 			continue
 		}
 		for _, c := range part.Masks {
-			i := slices.IndexFunc(mask.Columns, func(other ability.MaskedColumn) bool { return other.Topic == part.topic && other.Name == c.Name })
+			i := slices.IndexFunc(mask.Columns, func(other ability.MaskedColumn) bool { return other.Topic == part.topic && other.IsLike(&c) })
 			if i < 0 {
 				i = len(mask.Columns)
 				c.Topic = part.topic
@@ -246,7 +246,11 @@ func (r *rebuilder) tryMask(ctx context.Context, found rebuild.Inspection) *chan
 	}
 	names := map[string]bool{}
 	for _, c := range mask.Columns {
-		names[c.Name] = true
+		if c.OnlyInExtra {
+			names[column.Extra] = true
+		} else {
+			names[c.Name] = true
+		}
 	}
 	m := &change.Masking{Columns: slices.Sorted(maps.Keys(names))}
 	if !found.Masked { // otherwise some of the stored values are already masked
@@ -271,7 +275,7 @@ func (a *executor) warnOfUnmasking(ctx context.Context, step *change.Step, tap *
 		if err != nil {
 			return err
 		}
-		fromStream, err := tap.Compare(ctx, "", stream)
+		fromStream, err := tap.Compare(ctx, "", topic.Topic, stream)
 		if err != nil {
 			return err
 		}

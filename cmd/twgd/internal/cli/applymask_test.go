@@ -256,3 +256,91 @@ func TestAMaskIsRefusedWithItsCause_Slow(t *testing.T) {
 		})
 	}
 }
+
+func isNull(int) string { return "" }
+
+func TestARemovedColumnLosesItsValuesInRowsOlderThanRaw_Slow(t *testing.T) {
+	forEachKind(t, lakeKinds, removeOldValues)
+}
+
+func removeOldValues(t *testing.T, kind sinkKind) {
+	l := newLabOf(t, kind)
+	l.columns += ", tags: list<text>, qty: bigint"
+	l.load(`"email":"p0@example.com","tags":["a"],"qty":7`, `"email":"p1@example.com","EMAIL":"twin@example.com","card":"4111","note":"stays"`)
+	l.expire()
+	l.query = `select * except (email, tags, "card") from orders`
+	l.says(exit.Refused, "apply --yes", "to mask them, add --allow-loss", "permanently lose their original values in columns _extra, email, tags")
+	l.endsWith("apply --yes --allow-loss", "Applied.")
+	l.has("email", isNull)
+	l.has("tags", isNull)
+	l.has("qty", func(id int) string { return map[int]string{0: "7"}[id] })
+	l.has("_extra", func(id int) string { return map[int]string{1: `{"note":"stays"}`}[id] })
+	l.isSettled()
+
+	l.query = "select id from orders"
+	l.endsWith("apply --yes --allow-loss", "Applied.")
+	l.load("")
+	l.has("qty", isNull)
+	l.has("_extra", isNull)
+	l.has("id", func(id int) string { return fmt.Sprint(id) })
+	l.isSettled()
+	l.says(exit.Done, "audit --values")
+}
+
+func TestAConstantReplacesAnEarlierMaskInRowsOlderThanRaw_Slow(t *testing.T) {
+	forEachKind(t, lakeKinds, nullEarlierMask)
+}
+
+func nullEarlierMask(t *testing.T, kind sinkKind) {
+	l := newLabOf(t, kind)
+	l.query = hashEmail
+	l.load("", "")
+	l.expire()
+	for _, edit := range []struct{ constant, stored string }{{"'hidden'", "hidden"}, {"null", ""}} {
+		l.query = "select * replace (" + edit.constant + " as email) from orders"
+		l.says(exit.Refused, "apply --yes", "to mask them, add --allow-loss")
+		l.endsWith("apply --yes --allow-loss", "Applied.")
+		l.has("email", func(int) string { return edit.stored })
+		l.has("_extra", isNull)
+		l.isSettled()
+		l.says(exit.Done, "audit --values")
+	}
+}
+
+func maskOfTopic(topic, name string) string {
+	return fmt.Sprintf(`case when __kafka_topic in ('%s', 'leads') then md5("%[2]s") else "%[2]s" end as "%[2]s"`, topic, name)
+}
+
+func TestAMaskForOneTopicReachesRowsOlderThanRaw_Slow(t *testing.T) {
+	forEachKind(t, lakeKinds, maskOneTopic)
+}
+
+func maskOneTopic(t *testing.T, kind sinkKind) {
+	l := newLabOf(t, kind)
+	l.load("", "")
+	l.expire()
+	l.query = "select * replace (" + maskOfTopic("orders", "email") + ") from orders"
+	l.endsWith("apply --yes --allow-loss", "Applied.")
+	l.has("email", hashedAddress)
+	l.isSettled()
+	l.says(exit.Done, "audit --values")
+}
+
+func TestAMaskForAnotherTopicLeavesTheValues_Slow(t *testing.T) {
+	forEachKind(t, lakeKinds, maskOtherTopic)
+}
+
+// The topic has one of the masked fields, and gets an empty column for the other.
+func maskOtherTopic(t *testing.T, kind sinkKind) {
+	l := newLabOf(t, kind)
+	l.others = "infer"
+	l.load("", "")
+	l.expire()
+	l.query = "select * replace (" + maskOfTopic("users", "email") + ", " + maskOfTopic("users", "phone") + ") from orders"
+	l.endsWith("apply --yes --allow-loss", "Applied.")
+	l.load("")
+	l.has("email", address)
+	l.has("phone", isNull)
+	l.isSettled()
+	l.says(exit.Done, "audit --values")
+}

@@ -12,7 +12,7 @@ func (q *Query) Only(columns []string, lookups []*Lookup) (only *Query, inputs [
 	if q.outcomes {
 		return nil, nil, false
 	}
-	only = &Query{trims: q.trims, original: q.original}
+	only = &Query{trims: q.trims, original: q.original, arrivals: q.arrivals}
 	next := &only.tree
 	for s := q.tree; s != nil && len(columns) > 0; s = s.Inner {
 		scope := &formulaScope{Select: s, lookups: lookups}
@@ -35,10 +35,10 @@ func (q *Query) Only(columns []string, lookups []*Lookup) (only *Query, inputs [
 
 func readsHeader(n *syntax.Node) bool { return n.Kind == syntax.Call && n.Text == "header" }
 
-// appendInputs adds the columns that an expression names, as it spells them.
+// appendInputs adds the columns that an expression names, as it spells them. Metadata comes from the record instead.
 func (s *formulaScope) appendInputs(inputs []string, expression *syntax.Node) []string {
 	expression.Has(func(n *syntax.Node) bool {
-		if s.columnOf(n) != "" && !s.isTable(n) && !slices.Contains(inputs, n.Text) {
+		if s.columnOf(n) != "" && !s.isTable(n) && metadataColumns[n.Text] == nil && !slices.Contains(inputs, n.Text) {
 			inputs = append(inputs, n.Text)
 		}
 		return false
