@@ -34,6 +34,7 @@ type ColumnEffect struct {
 	Name            string
 	Changed, Nulled int64
 	Old, New        string // an example as JSON; empty if values must not be shown
+	InKey           bool   // the key of a record contains its former value
 }
 
 // RowCounts is the number of rows that the rewritten records yield. For a replica, it includes those that later records replace.
@@ -130,6 +131,6 @@ func (e *Effect) describeRows() string {
 func (e *Effect) HideValues() {
 	e.Detail = ""
 	for i, c := range e.Columns {
-		e.Columns[i] = ColumnEffect{Name: c.Name, Changed: c.Changed, Nulled: c.Nulled}
+		e.Columns[i] = ColumnEffect{Name: c.Name, Changed: c.Changed, Nulled: c.Nulled, InKey: c.InKey}
 	}
 }

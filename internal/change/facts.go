@@ -209,8 +209,11 @@ func (f *Facts) EditOf(k *Sink) (e Edit) {
 	if k.Begun != nil {
 		e = e.continuing(k.Begun)
 	}
+	f.addOmitted(&e, k)
 	f.addUnfilled(&e, k)
-	e.Columns, e.Narrow = f.editedColumns(k, e.ByTable)
+	if len(e.Cleared) == 0 {
+		e.Columns, e.Narrow = f.editedColumns(k, e.ByTable)
+	}
 	e.Converts = e.Converts && e.Pending()
 	if k.Effect != nil {
 		e.noteFormer(k.Effect.Former)

@@ -80,13 +80,16 @@ func (w *Forward) Loaded() bool {
 }
 
 // Step returns the step that lists the edits, which has no reasons if there are none. lasting describes those edits
-// that leave old values behind. rewritten reports whether the plan rewrites a sink anyway.
-func (w *Forward) Step(rewritten func(sink string) bool) (s Step, lasting []string) {
+// that leave old values behind. planned reports whether another step applies the edit of a sink's option.
+func (w *Forward) Step(planned func(sink, key string) bool) (s Step, lasting []string) {
 	s = Step{Kind: Keep, Text: "only new rows follow the edit", Optional: true, Phase: AfterSinks}
 	for _, old := range w.Written {
 		for _, path := range w.Settings.Differences(old) {
 			reach, sink := w.Keys.reachAt(path)
-			if reach < config.NewRecords || old[sink] != w.Settings[sink] || sink != "" && rewritten(strings.TrimPrefix(sink, "sinks.")) {
+			if reach < config.NewRecords || old[sink] != w.Settings[sink] {
+				continue
+			}
+			if sink != "" && planned(strings.TrimPrefix(sink, "sinks."), strings.TrimPrefix(path, sink+".")) {
 				continue
 			}
 			reason := describe(path, old[path], w.Settings[path])

@@ -12,7 +12,7 @@ func TestPlanSaysThatAnEditOfDedupCannotBeUndone(t *testing.T) {
 		Dedup struct{} `yaml:"dedup" reach:"new_records"`
 	}
 	w.Keys.Stream = OfStream.Structs(reflect.TypeFor[stream]())
-	step, _ := w.Step(func(string) bool { return false })
+	step, _ := w.Step(func(string, string) bool { return false })
 	if got := strings.Join(step.Effects, "\n"); !strings.Contains(got, "even if you undo the edit") {
 		t.Errorf("the effects are %q", got)
 	}

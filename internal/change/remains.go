@@ -38,6 +38,9 @@ func (f *Facts) Notes() (notes []string) {
 		if len(edit.Cleared) > 0 || k.AppendOnly || f.NoRaw {
 			continue
 		}
+		if len(f.Omitted(k)) > 0 {
+			notes = append(notes, "sink "+k.Name+": existing rows may keep their keys, headers and timestamps; to remove them, run `twgd apply --allow-loss`")
+		}
 		for _, name := range f.Unfilled(k) {
 			notes = append(notes, fmt.Sprintf("sink %s: existing rows keep any values of the undeclared column %s; to remove them, run `twgd apply --allow-loss`", k.Name, name))
 		}
@@ -67,7 +70,9 @@ func (f *Facts) Unfilled(k *Sink) []string {
 		return nil
 	}
 	names := appendNew(slices.Clone(k.Remains.Columns), f.Undeclared...)
-	return slices.DeleteFunc(names, func(name string) bool { return k.Settings["decode.value.columns."+name] != "" })
+	return slices.DeleteFunc(names, func(name string) bool {
+		return k.Settings["decode.value.columns."+name] != "" || IsOptionalMetadata(name)
+	})
 }
 
 // addUnfilled adds those columns to an edit. A rewrite from raw cannot keep their values, so any other edit clears them.

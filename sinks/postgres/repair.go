@@ -313,7 +313,7 @@ func (d *diagnosis) compare() {
 		return
 	}
 	d.findDropped()
-	if dropped := slices.DeleteFunc(slices.Clone(d.lacks), d.isNewlyDeclared); len(dropped) > 0 {
+	if dropped := slices.DeleteFunc(slices.Clone(d.lacks), d.isNew); len(dropped) > 0 {
 		d.Replace, d.Damage = !d.has(names[colID]) && !t.metadata.NoID || t.metadata.NoID && !d.hasOffsets(), []string{fmt.Sprintf("table %s lacks %s", t.name, columnList(dropped))}
 		if !o.Create || !t.owned {
 			d.Refusal = fmt.Sprintf("%s; have its owner run: %s;", d.Damage[0], addColumnsSQL(t, d.lacks))
@@ -323,17 +323,25 @@ func (d *diagnosis) compare() {
 		}
 	}
 	for _, c := range d.cleared() {
-		if c.notNull {
+		if c.notNull && !t.omits(c.name) {
 			d.Refusal = fmt.Sprintf("column %s of table %s cannot be cleared, because it is NOT NULL; drop the column or that constraint", c.name, t.name)
 		}
+	}
+	if err := d.sink.checkRelaxable(t, d.requiredMetadata(), d.primary); err != nil {
+		d.Refusal = err.Error()
 	}
 	if len(d.unmarked()) > 0 {
 		d.Changes = []string{fmt.Sprintf("table %s now takes a query, and the columns of fields that it omits become null", t.name)}
 	}
 }
 
-// isNewlyDeclared reports whether a column that the table lacks is one that the goal fills. Its absence is no damage.
-func (d *diagnosis) isNewlyDeclared(c target) bool {
+// isNew reports whether a column that the table lacks is newly declared, or comes from an edited query and has never been
+// filled. Its absence is no damage.
+func (d *diagnosis) isNew(c target) bool {
+	neverFilled := len(d.table.claims) > 0 && d.table.claims[c.name] == unclaimed && !reservedColumn(c.name)
+	if neverFilled && d.goal.Whole && d.goal.Recomputed {
+		return true
+	}
 	return slices.ContainsFunc(d.goal.Filled, func(field string) bool { return c.name == field || c.name == shortname.Of(field) })
 }
 
@@ -347,17 +355,36 @@ func (d *diagnosis) cleared() (columns []found) {
 	return columns
 }
 
+// requiredMetadata returns the metadata columns among those that are NOT NULL.
+func (d *diagnosis) requiredMetadata() (names []string) {
+	for _, c := range d.cleared() {
+		if c.notNull && d.table.omits(c.name) {
+			names = append(names, c.name)
+		}
+	}
+	return names
+}
+
 // clear removes those values from the rows of the sink's topics.
 func (d *diagnosis) clear(ctx context.Context, ss *session) error {
+	if required := d.requiredMetadata(); len(required) > 0 { // in its own transaction, because the lock excludes readers
+		if _, err := ss.batch(ctx, append(begin(ss.timeout), sql("SET LOCAL lock_timeout = '5s'"), sql(dropNotNullSQL(d.table, required)), sql("COMMIT"))...); err != nil {
+			return err
+		}
+	}
 	if _, err := ss.batch(ctx, beginErase(ss.timeout)...); err != nil {
 		return err
 	}
-	var changes []string
+	var changes, names []string
 	for _, c := range d.cleared() {
-		changes = append(changes, fmt.Sprintf("%[1]s = NULL WHERE num_nonnulls(%[1]s) > 0", quote(c.name)))
+		names = append(names, quote(c.name))
 	}
-	if d.table.others[column.Extra].sqlType == "jsonb" {
-		changes = append(changes, fmt.Sprintf("_extra = nullif(_extra - %[1]s::text[], '{}') WHERE _extra ?| %[1]s::text[]", literal(array(d.goal.Cleared))))
+	if len(names) > 0 {
+		changes = append(changes, strings.Join(names, " = NULL, ")+" = NULL WHERE num_nonnulls("+strings.Join(names, ", ")+") > 0")
+	}
+	fields := slices.DeleteFunc(slices.Clone(d.goal.Cleared), d.table.omits)
+	if len(fields) > 0 && d.hasExtra() {
+		changes = append(changes, fmt.Sprintf("_extra = nullif(_extra - %[1]s::text[], '{}') WHERE _extra ?| %[1]s::text[]", literal(array(fields))))
 	}
 	for _, change := range changes {
 		update := "UPDATE " + d.table.name.sql() + " SET " + change + " AND __kafka_topic = ANY ($1::text[])"

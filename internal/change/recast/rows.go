@@ -125,7 +125,7 @@ func (r *Rows) split(row sinks.StoredRow) (m metadata, extra []datum.Value, err 
 			extra = slices.Insert(extra, 0, v.Named(c.Name))
 		}
 	}
-	return m, slices.DeleteFunc(extra, func(v datum.Value) bool { return slices.Contains(r.goal.Cleared, v.Name) }), nil
+	return m, slices.DeleteFunc(extra, func(v datum.Value) bool { return slices.Contains(r.goal.Cleared, v.Name) && !IsMetadata(v.Name) }), nil
 }
 
 // membersOfExtra returns the fields in a value of the column _extra, which is not null.

@@ -31,7 +31,7 @@ func (r *rebuilder) reachOldRows(ctx context.Context, found rebuild.Inspection) 
 	if !r.opt.Reaches || !hasOldRows || found.Refusal != "" || sinks.KeepsLatest(r.job.Sink) {
 		return found, nil
 	}
-	if len(r.opt.Retyped)+len(r.opt.Cleared) > 0 {
+	if len(r.opt.Retyped) > 0 || slices.ContainsFunc(r.opt.Cleared, isField) {
 		r.unmaskable = "the edit also changes the type of a column or clears one; apply one edit after the other"
 		return found, nil
 	}
@@ -286,4 +286,14 @@ func (a *executor) warnOfUnmasking(ctx context.Context, step *change.Step, tap *
 		}
 	}
 	return nil
+}
+
+// warnOfKeys adds a warning to the edit of a query that hides values which the keys of the records also have.
+func (a *executor) warnOfKeys(step *change.Step) {
+	if step.Kind != change.Rewrite {
+		return
+	}
+	for _, text := range a.facts.ExposedByKeys(a.sink(step.Sink)) {
+		step.Warn(text)
+	}
 }

@@ -18,14 +18,18 @@ func (s *Config) dropUndeclared(ctx context.Context, bucket objstore.Bucket) ([]
 	return s.Decode.Values(bucket, s.Name).DropUndeclared(ctx)
 }
 
-// noteUndeclared stores which sinks have values of those columns, before the stored columns stop showing it.
+// noteUndeclared stores which sinks have values of those columns, or of omitted metadata, before the stored columns
+// and settings stop showing it.
 func (a *executor) noteUndeclared(ctx context.Context) error {
-	if len(a.facts.Undeclared) == 0 {
-		return nil
-	}
 	for i := range a.facts.Sinks {
 		k := &a.facts.Sinks[i]
-		k.Remains.Columns = a.facts.Unfilled(k)
+		strips := slices.ContainsFunc(a.steps, func(s change.Step) bool {
+			return s.Sink == k.Name && slices.ContainsFunc(s.Edit.Cleared, change.IsOptionalMetadata)
+		})
+		if len(a.facts.Undeclared) == 0 && !strips {
+			continue
+		}
+		k.Remains.Columns = slices.Concat(a.facts.Unfilled(k), a.facts.Omitted(k))
 		if err := a.Config.Changes(a.Bucket).SetRemains(ctx, k.Name, k.Remains); err != nil {
 			return err
 		}
@@ -42,15 +46,17 @@ func (p pass) remains(before change.Remains, e change.Edit, result Result) chang
 	switch {
 	case p.kept || len(p.accepted) > 0, result.followed && !allFollow:
 		return before.With(e.Reasons)
-	case !result.older:
-		return change.Remains{}
-	case len(p.Cleared) > 0:
+	case result.older && len(p.Cleared) > 0:
 		return change.Remains{Edits: before.Edits}
-	case p.Converts:
+	case result.older && p.Converts:
 		return before
+	case len(p.Cleared) == 0: // the rewrite of a replica may leave its omitted metadata
+		return change.Remains{Columns: slices.DeleteFunc(slices.Clone(before.Columns), isField)}
 	}
 	return change.Remains{}
 }
+
+func isField(column string) bool { return !change.IsOptionalMetadata(column) }
 
 // settle records that no edit of a sink is pending.
 func (a *executor) settle(ctx context.Context, k *change.Sink, remains change.Remains, kept bool) error {
@@ -64,9 +70,13 @@ func (a *executor) settle(ctx context.Context, k *change.Sink, remains change.Re
 // planForward adds the step that lists the edits which only new rows follow.
 func (a *executor) planForward() {
 	forward := &a.facts.Forward
-	step, lasting := forward.Step(func(sink string) bool {
+	step, lasting := forward.Step(func(sink, key string) bool {
 		return slices.ContainsFunc(a.steps, func(s change.Step) bool {
-			return s.Sink == sink && s.Kind == change.Rewrite && s.Edit.Whole && (!s.Edit.Narrow || a.sink(sink).Tables == nil)
+			if s.Sink != sink || !s.Edit.Pending() {
+				return false
+			}
+			k := a.sink(sink)
+			return a.facts.PlansOption(k, key) || s.Kind == change.Rewrite && s.Edit.Whole && (!s.Edit.Narrow || k.Tables == nil)
 		})
 	})
 	a.settleForward = func(ctx context.Context) error {

@@ -278,8 +278,9 @@ func (j *Job) planTable(ctx context.Context, coverage coverageFunc, p record.Par
 	out := plan{partition: p, first: raw.From, hidden: records.Hidden, spans: fromRaw.Intersection(wanted).Spans(),
 		inRaw: record.NewSpanSet(raw).Difference(records.Orphaned), expired: covered.Difference(fromRaw).Intersection(wanted),
 		lost: noted.Within(raw).Difference(covered)}
-	altersAll := j.Converts && (len(j.Goal.Cleared)+len(j.Goal.Filled) == 0 || ability.Of(j.Sink).BulkRewriter == nil)
-	if altersAll || j.OldRowsFollow {
+	lake := ability.Of(j.Sink).BulkRewriter != nil // only a replacement clears or fills the columns of its old rows
+	altersAll := j.Converts && (len(j.Goal.Cleared)+len(j.Goal.Filled) == 0 || !lake)
+	if altersAll || j.OldRowsFollow && (len(j.Goal.Cleared) == 0 || !lake) {
 		out.expired = record.SpanSet{}
 	}
 	if out.fill = out.lost.Intersection(wanted); j.Sink.Traits().Ordered {

@@ -188,7 +188,7 @@ func (t *Trial) compare(ctx context.Context, b *sinks.Batch, written, rejected r
 			o.before = 1
 		default:
 			o.before = was.rows
-			compareValues(&t.effect, was, now)
+			compareValues(&t.effect, was, now, d.Record.Key)
 		}
 		t.outcomes[b.Partition] = append(t.outcomes[b.Partition], o)
 		if now.rows == 0 || now.inherits || t.Found.Try == nil || t.heldSize > heldBytes {

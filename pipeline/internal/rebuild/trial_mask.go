@@ -3,6 +3,7 @@ package rebuild
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/stream-arrow/twgd/internal/change"
@@ -30,9 +31,18 @@ func (j *Job) TryMask(ctx context.Context) (effect change.Effect, _ error) {
 				was = row.Values[i].String()
 			}
 			if c.Name != column.Extra {
-				noteValue(&effect, column.Field{Name: c.Name}, was, masked.Values[i].String())
+				noteValue(&effect, column.Field{Name: c.Name}, was, masked.Values[i].String(), keyOf(row))
 			}
 		}
 	})
 	return effect, cmp.Or(err, failure)
+}
+
+// keyOf returns the stored key of a row's record, or nil.
+func keyOf(row sinks.StoredRow) []byte {
+	at := slices.IndexFunc(row.Layout.Columns, func(c sinks.StoredColumn) bool { return c.Name == "__kafka_key" })
+	if at < 0 {
+		return nil
+	}
+	return []byte(row.Values[at].Text)
 }

@@ -71,31 +71,31 @@ func inherits(values *column.Batch, row int) bool {
 
 const null = "null"
 
-// compareValues adds the differences between the first rows of a record to an effect.
-func compareValues(e *change.Effect, was, now yield) {
+// compareValues adds the differences between the first rows of a record to an effect. key is the record's.
+func compareValues(e *change.Effect, was, now yield, key []byte) {
 	if was.shape == nil || now.shape == nil {
 		return
 	}
 	for i, f := range now.shape.Fields {
 		old := was.shape.Index(f.Name)
 		if old < 0 {
-			noteValue(e, f, null, now.values[i])
+			noteValue(e, f, null, now.values[i], key)
 			continue
 		}
-		noteValue(e, f, was.values[old], now.values[i])
+		noteValue(e, f, was.values[old], now.values[i], key)
 		if !schema.SameType(was.shape.Fields[old].Type, f.Type) && f.ID < column.FirstAddedID {
 			e.Former[f.Name] = schema.TypeName(was.shape.Fields[old].Type)
 		}
 	}
 	for i, f := range was.shape.Fields {
 		if now.shape.Index(f.Name) < 0 {
-			noteValue(e, f, was.values[i], null)
+			noteValue(e, f, was.values[i], null, key)
 		}
 	}
 }
 
 // noteValue counts a value that differs. The first one that becomes null is the best example.
-func noteValue(e *change.Effect, f column.Field, was, now string) {
+func noteValue(e *change.Effect, f column.Field, was, now string, key []byte) {
 	if was == now || f.ID >= column.FirstAddedID || datum.IsNumber(was) && datum.IsNumber(now) && datum.SameNumber(was, now) {
 		return
 	}
@@ -109,11 +109,24 @@ func noteValue(e *change.Effect, f column.Field, was, now string) {
 		c.Old = shortened(was)
 		c.New = shortened(now)
 	}
+	c.InKey = c.InKey || isInKey(was, key) && !isInKey(now, key)
 	if now == null {
 		c.Nulled++
 	} else {
 		c.Changed++
 	}
+}
+
+// shortestPart is the length from which a value is unlikely to be a part of a key by chance.
+const shortestPart = 5
+
+// isInKey reports whether a record's key is a value, which is given as JSON, or contains it, as a JSON or Avro key does.
+func isInKey(value string, key []byte) bool {
+	if value == null || len(key) == 0 {
+		return false
+	}
+	plain := strings.Trim(value, `"`)
+	return string(key) == plain || len(plain) >= shortestPart && strings.Contains(string(key), plain)
 }
 
 func shortened(value string) string {

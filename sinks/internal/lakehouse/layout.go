@@ -13,6 +13,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/change/recast"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks/internal/convert"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/metacol"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
@@ -93,12 +94,15 @@ func (r *repair) planLayout(ctx context.Context) (l Layout, err error) {
 	}
 	sameKey := !slices.ContainsFunc(l.converted, l.ofKey) && !slices.Contains(r.goal.Retyped, column.Key)
 	l.carries = sameForm && sameKey
-	l.concernsAll = len(l.converted)+len(l.required)+len(r.goal.Filled) > 0 || r.goal.Mask != nil
+	l.concernsAll = len(l.converted)+len(l.required)+len(r.goal.Filled)+len(r.goal.Cleared) > 0 || r.goal.Mask != nil
 	target, unfit := r.extend(have.WithColumns(kept, l.Reserved), shapes)
 	if unfit == nil {
 		unfit = r.checkMigrated(target)
 	}
 	switch {
+	case l.Key != "" && slices.Contains(key.Columns, keyed.RecordKey) && slices.Contains(r.goal.Cleared, keyed.RecordKey):
+		l.unfit = tablesink.Blocked("metadata: %s omits the column %s, which is its key; set metadata: source, or give the table another key",
+			encoder.Metadata.Metadata, keyed.RecordKey)
 	case unfit != nil:
 		l.unfit = unfit
 	case len(kept) == have.Schema().NumFields() && (users || !r.goal.Whole):

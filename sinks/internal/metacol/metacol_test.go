@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -117,5 +118,18 @@ func TestPositionsBelongToOnePartition(t *testing.T) {
 		if (err != nil) != c.blocked || c.blocked && sinks.KindOf(err) != sinks.Blocked {
 			t.Errorf("%s: got %v", name, err)
 		}
+	}
+}
+
+func TestAnApplyClearsExactlyTheColumnsThatKeyOmits(t *testing.T) {
+	var omitted []string
+	for name := range partOfColumn {
+		if !(Policy{Metadata: "key"}).New().HasColumn(name) {
+			omitted = append(omitted, name)
+		}
+	}
+	slices.Sort(omitted)
+	if cleared := slices.Sorted(slices.Values(change.OptionalMetadata)); !slices.Equal(cleared, omitted) {
+		t.Errorf("an apply clears %v, want %v", cleared, omitted)
 	}
 }
