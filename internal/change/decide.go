@@ -194,9 +194,7 @@ func (k *Sink) describeEffects(s *Step) {
 		s.Effects = append(s.Effects, "the keys of the rows may change; of rows that get the same key, only the latest stays")
 	}
 	s.Effects = append(s.Effects, k.Notes...)
-	for _, name := range s.Edit.Cleared {
-		s.Loss = appendNew(s.Loss, "the stored values of column "+name+" are removed")
-	}
+	k.describeCleared(s)
 }
 
 // addRepairs adds the findings of audits, an interrupted rewrite, and the rewrites that others have asked for.
