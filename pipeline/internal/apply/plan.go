@@ -64,6 +64,7 @@ func (s *Reader) Plan(ctx context.Context, o change.Options) (_ *change.Plan, er
 			return nil, err
 		}
 		a.warnOfRetention(step)
+		a.warnOfKeys(step)
 		if step.Run == nil {
 			step.Run = func(ctx context.Context) (string, error) { return a.run(ctx, step) }
 		}
