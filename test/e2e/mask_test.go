@@ -55,3 +55,32 @@ func TestMasksAndNewColumnsReachRowsOlderThanRaw_Long(t *testing.T) {
 		t.Errorf("the plan has a note:\n%s", plan)
 	}
 }
+
+// Independent readers compare the rows with those of a fresh load, which never had the values.
+func TestRemovedColumnsAndMetadataLeaveRowsOlderThanRaw_Long(t *testing.T) {
+	t.Parallel()
+	w := newOwnedWalk(t, newLakehouse(t, servers.IcebergOptions{}), 0)
+	w.sinks = slices.DeleteFunc(w.sinks, func(k editedSink) bool { return k.kind == "files" })
+	w.configure()
+	w.add(20)
+	w.expire()
+
+	w.run(true)
+	w.sql = "select * replace (md5(email) as email) from s"
+	w.setMetadata("key")
+	w.says(5, "apply --yes", "permanently lose their keys, headers and timestamps")
+	w.produce(4)
+	w.says(0, "apply --yes --allow-loss", "older than raw masked")
+	w.add(4)
+	w.node.Stop()
+	w.running = false
+	w.compare("narrowed")
+	w.twgd(0, "audit", "--values")
+
+	w.sql = "select * except (email) from s"
+	w.says(0, "apply --yes --allow-loss", "older than raw masked")
+	w.add(4)
+	w.compare("removed")
+	w.twgd(0, "audit", "--values")
+	w.twgd(0, "plan", "--check")
+}

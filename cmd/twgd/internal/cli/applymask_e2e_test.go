@@ -47,7 +47,9 @@ func (l *oldRowLab) exec(statement string) {
 func TestEditsReachOldRowsInPostgres_Long(t *testing.T) {
 	kind := postgresKind(t)
 	for name, test := range map[string]func(*testing.T, sinkKind){"mask": maskOldRows, "type": maskToNumber, "partial": completePartialMask,
-		"node": maskAfterNode, "restore": maskAfterRestore, "harmless": editHarmlessly, "failure": correctFailedMask, "foreign": refuseForeignRows} {
+		"node": maskAfterNode, "restore": maskAfterRestore, "harmless": editHarmlessly, "failure": correctFailedMask, "foreign": refuseForeignRows,
+		"removal": removeOldValues, "null": nullEarlierMask, "required": refuseRequiredColumn, "topic": maskOneTopic, "other topic": maskOtherTopic,
+		"metadata": narrowMetadata, "old metadata": narrowOldMetadata, "mask and metadata": maskAndNarrow, "later": narrowLater, "owner": narrowWithoutCreate} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			test(t, kind)
@@ -155,4 +157,31 @@ func TestAKilledApplyNeverMasksTwice_Long(t *testing.T) {
 			t.Run(name+"/"+sink, func(t *testing.T) { edit.killAtEveryStep(t, kind) })
 		}
 	}
+}
+
+func refuseRequiredColumn(t *testing.T, kind sinkKind) {
+	l := newLabOf(t, kind)
+	l.load("", "")
+	l.expire()
+	l.exec("ALTER TABLE orders ALTER email SET NOT NULL")
+	l.query = "select * except (email) from orders"
+	l.says(exit.Refused, "apply --yes --allow-loss", "email")
+	l.has("email", address)
+}
+
+func narrowWithoutCreate(t *testing.T, kind sinkKind) {
+	l := newKeyedLab(t, kind)
+	l.load("", "")
+	l.setMetadata("key, create: false")
+	out := l.says(exit.Refused, "apply --yes", "have the owner run")
+	l.hasKeys(2)
+	l.exec(regexp.MustCompile(`ALTER TABLE .*?;`).FindString(out))
+	l.endsWith("apply --yes", "Applied.")
+	l.continuesWithoutMetadata()
+}
+
+func TestAPostgresReplicaLosesItsMetadata_Long(t *testing.T) {
+	kind := postgresKind(t)
+	narrowReplica(t, kind)
+	refuseToOmitTheKey(t, kind)
 }

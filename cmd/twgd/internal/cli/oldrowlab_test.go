@@ -30,6 +30,7 @@ type oldRowLab struct {
 	*testing.T
 	dir, file string
 
+	source  string // further options of the source, each preceded by a comma
 	sink    string // its kind and options
 	columns string
 	options string // of the decoder, each followed by a comma
@@ -126,13 +127,13 @@ node: {id: one, data_dir: %[1]s/node, http: "127.0.0.1:0"}
 streams:
   - name: orders
     rollback: wait
-    source: {files: {from: "file://%[1]s/in", shards: 1}}
+    source: {files: {from: "file://%[1]s/in", shards: 1%[9]s}}
     raw: {to: "s3://bucket/raw", flush: {age: 10ms}, fold: 1s%[2]s}
     quarantine: {to: "s3://bucket/quarantine"}
     decode: {value: {format: json, others: %[8]s, %[7]scolumns: {%[3]s}}}
     %[4]s
     sinks: [{name: db, %[5]s%[6]s}]
-`, l.dir, l.retain, l.columns, tables, from, l.sink, l.options, l.others), 0o644))
+`, l.dir, l.retain, l.columns, tables, from, l.sink, l.options, l.others, l.source), 0o644))
 	var out, errs bytes.Buffer
 	cmd := standard.root()
 	cmd.SetArgs(append(strings.Fields(line), "-c", l.file))
