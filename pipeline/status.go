@@ -348,10 +348,7 @@ func (s *Stream) addSinks(st *Status, o *openStream) {
 		}
 		st.Sinks[i].Rejecting = (*Rejecting)(o.rejects.Rejecting(l.Name(), time.Now()))
 		st.Sinks[i].Warnings = slices.Concat(st.Sinks[i].Warnings, o.trimmer.Warnings(i))
-		st.Sinks[i].Findings = s.describeFindings(o, i)
-		if why := o.findings.Unknown(); why != "" {
-			st.Sinks[i].Warnings = append(st.Sinks[i].Warnings, "it is unknown whether a table is damaged: "+why)
-		}
+		s.addFindings(&st.Sinks[i], o, i)
 		s.addCompleteness(&st.Sinks[i], o, i)
 		st.Sinks[i].withdrawDamaged()
 		st.Sinks[i].Merged = l.Totals().Merged

@@ -8,7 +8,23 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/pipeline/internal/findings"
+	"github.com/stream-arrow/twgd/sinks/raw"
 )
+
+// addFindings adds those of sink i to its status, and warns if they may be unknown or ignored.
+func (s *Stream) addFindings(k *SinkStatus, o *openStream, i int) {
+	k.Findings = s.describeFindings(o, i)
+	if why := o.findings.Unknown(); why != "" {
+		k.Warnings = append(k.Warnings, "it is unknown whether a table is damaged: "+why)
+	}
+	if len(k.Findings) == 0 {
+		return
+	}
+	holders, _ := o.raw.Holders()
+	if j := slices.IndexFunc(holders, func(h raw.Holder) bool { return !h.ReadsFindings }); j >= 0 {
+		k.Warnings = append(k.Warnings, "node "+holders[j].Node+" has run an earlier release, which may call a table with a finding complete; upgrade it")
+	}
+}
 
 // withdrawDamaged takes the times from the damaged tables of a sink. It follows each merge, because a node that has not
 // read a finding yet still reports a time, and the later time wins.

@@ -18,6 +18,8 @@ type Holder struct {
 	Claiming  bool   // the takeover is not complete
 	Older     bool   // its release is 0.4.0 or earlier
 	MarksGaps bool   // its release is 0.6.0 or later, so it stores a marker before it records a loss
+	// ReadsFindings means that its release is 0.7.0 or later, so it stores no time in a table with a finding.
+	ReadsFindings bool
 
 	share share
 }
@@ -41,6 +43,7 @@ func (s *Store) Holders() (all []Holder, entry int64) {
 		h := Holder{Partition: p, Node: nodeOf(sh.Log), Entry: int64(sh.Term), Ours: sh.Log == m.log.name, Claiming: o.Claim != nil, share: sh}
 		h.Older = !strings.HasSuffix(sh.Log, formatSuffix)
 		h.MarksGaps = strings.HasSuffix(sh.Log, marksGapsSuffix)
+		h.ReadsFindings = strings.HasSuffix(sh.Log, findingsSuffix)
 		if n := len(o.Logs); h.Claiming {
 			h.Former = nodeOf(o.Logs[n-1].Log)
 		} else if n > 1 {
@@ -56,6 +59,9 @@ const formatSuffix = "-6"
 
 // marksGapsSuffix ends the name of a log from storage format 7 on. It includes formatSuffix, which release 0.5.0 looks for.
 const marksGapsSuffix = "-7" + formatSuffix
+
+// findingsSuffix ends the name of a log from storage format 8 on.
+const findingsSuffix = "-8" + marksGapsSuffix
 
 // nodeOf returns the node.id in the name of a log.
 func nodeOf(log string) string { return log[:max(strings.LastIndex(log, "~"), 0)] }

@@ -46,7 +46,7 @@ func newLogs(opt Options, codec avrofile.Codec) *logs {
 	r := newLogReader(opt.Bucket, opt.Stream, opt.SpoolDir)
 	o := newOwners(opt.Bucket, opt.Stream, opt.Now)
 	nonce := objstore.NewNonce()
-	name := fmt.Sprintf("%x", nonce[:8]) + marksGapsSuffix
+	name := fmt.Sprintf("%x", nonce[:8]) + findingsSuffix
 	if opt.Node != "" {
 		name = opt.Node + "~" + name
 	}

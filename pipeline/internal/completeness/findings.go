@@ -48,6 +48,7 @@ func (h holds) damaged(table string) bool {
 // withdraw takes the stored time from each damaged table: once in any case, because a dropped table may hide its time,
 // and again whenever it shows one, as after a commit that was already under way.
 func (s *step) withdraw(ctx context.Context, h holds) {
+	paused := s.opt.Enter != nil && s.opt.Paused()
 	s.each(ctx, func(t *table) bool {
 		if !h.damaged(t.name) {
 			if t.withdrawn { // the table has been repaired, so it is read at once
@@ -60,7 +61,13 @@ func (s *step) withdraw(ctx context.Context, h holds) {
 		if s.opt.Ranges != nil { // its stored time is otherwise read only once
 			t.seenAt = time.Time{}
 		}
-		return s.opt.Enter != nil && !s.opt.Paused() && (!t.withdrawn || !t.seen.Stored.IsZero())
+		if s.opt.Enter == nil || t.withdrawn && t.seen.Stored.IsZero() {
+			return false
+		}
+		if paused {
+			t.withdrawFault = "the sink is paused"
+		}
+		return !paused
 	}, s.withdrawOne)
 }
 

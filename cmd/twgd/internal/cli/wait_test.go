@@ -4,7 +4,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/internal/objstore/storetest"
 )
 
 func TestWaitForAFutureTimeDoesNotJudgeTheSink_Slow(t *testing.T) {
@@ -17,4 +20,40 @@ func TestWaitForAFutureTimeDoesNotJudgeTheSink_Slow(t *testing.T) {
 	if strings.Contains(out, "not known to be complete") {
 		t.Errorf("the output is\n%s", out)
 	}
+}
+
+func TestWaitCountsTheOpenRejectsOfItsTopic_Slow(t *testing.T) {
+	t.Parallel()
+	l := newDamageLab(t, "delta", deltaTables)
+	for range 2 {
+		l.must(l.client.ProduceSync(l.Context(), &kgo.Record{Topic: hit, Value: []byte("no JSON")}).FirstErr())
+	}
+	l.load()
+	line := waitLine(hit, l.through)
+	l.run(exit.Done, line, "is complete through", "warning: it lacks 2 rejected records; `twgd quarantine causes -c "+l.file)
+	l.run(exit.Done, line+" -o json --max-rejects 2", `"rejected": 2`)
+	l.run(exit.Audit, line+" --max-rejects 1", "--max-rejects 1: it lacks 2 rejected records")
+	l.run(exit.Done, waitLine(spared, l.through)+" -o json --max-rejects 0", `"rejected": 0`)
+	l.run(exit.Done, "quarantine causes --stream s")
+
+	l.start(l.file)
+	l.until("the node listens", func() bool { return l.node.Address() != "" })
+	remote := append(strings.Fields(line), "--timeout", "2m", "--max-rejects", "1", "--url", "http://"+l.node.Address())
+	l.wants(exit.Audit, []string{"it lacks 2 rejected records"}, remote...)
+}
+
+func TestWaitAndPlanReportDamageWithoutWriteAccess_Slow(t *testing.T) {
+	m := newManyTables(t, "a", "b")
+	m.loseFiles("a")
+	for _, bucket := range []*storetest.FaultBucket{m.raw, m.lake} {
+		bucket.Fault(func(c storetest.Call) storetest.Fault {
+			if c.Op == "create" || c.Op == "replace" || c.Op == "delete" {
+				return storetest.Deny
+			}
+			return storetest.None
+		})
+	}
+	m.run(exit.Audit, "wait s/lake --topic a --through now --timeout 7s", "is damaged")
+	m.run(exit.Done, "wait s/lake --topic b --through now")
+	m.run(exit.Audit, "plan --check", "is missing or corrupt")
 }
