@@ -71,16 +71,20 @@ func TestRemovedColumnsAndMetadataLeaveRowsOlderThanRaw_Long(t *testing.T) {
 	w.says(5, "apply --yes", "permanently lose their keys, headers and timestamps")
 	w.produce(4)
 	w.says(0, "apply --yes --allow-loss", "older than raw masked")
-	w.add(4)
 	w.node.Stop()
 	w.running = false
+	w.add(4)
 	w.compare("narrowed")
 	w.twgd(0, "audit", "--values")
 
 	w.sql = "select * except (email) from s"
 	w.says(0, "apply --yes --allow-loss", "older than raw masked")
 	w.add(4)
-	w.compare("removed")
+	for i, rows := range w.snapshot() { // unlike a fresh load, a table keeps the empty column
+		if strings.Contains(rows, "('email', '") || int64(strings.Count(rows, "\n")+1) != w.producer.Count() {
+			t.Errorf("sink %s has\n%s", w.sinks[i].name, rows)
+		}
+	}
 	w.twgd(0, "audit", "--values")
 	w.twgd(0, "plan", "--check")
 }
