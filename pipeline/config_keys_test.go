@@ -29,7 +29,7 @@ func TestPlanListsEditsByTheTagsOfCurrentAndFormerKinds(t *testing.T) {
 	forward.Written = []change.Settings{{
 		"source": "former", "source.dialect": "a", "dedup.mode": "drop", "decode.key.infer_times": "timestamp", "sinks.k.max_record": "1B", "sinks.k.stamp": "true",
 	}}
-	step, lasting := forward.Step(func(string) bool { return false })
+	step, lasting := forward.Step(func(_, _ string) bool { return false })
 	if len(step.Reasons) != 5 || !slices.Equal(lasting, []string{"source.dialect: a -> the default"}) {
 		t.Errorf("the edits are %q, of which %q leave old values", step.Reasons, lasting)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/lease"
 	"github.com/stream-arrow/twgd/pipeline/audit"
+	"github.com/stream-arrow/twgd/pipeline/internal/findings"
 	"github.com/stream-arrow/twgd/pipeline/internal/proof"
 	"github.com/stream-arrow/twgd/pipeline/internal/verdicts"
 )
@@ -65,6 +66,8 @@ func (m *steadyStream) run(t *testing.T, options verdicts.Options, settings stri
 	options.Input = func(context.Context) (string, error) { return time.Now().String(), nil }
 	options.Audit = func(context.Context, []string) (audit.Report, error) { return m.audit(options.Budget()), nil }
 
+	s.opt.Leases = options.Leases
+	o := &openStream{audits: follower, findings: findings.NewWatcher(findings.WatcherOptions{})}
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan struct{})
 	go follower.Run(ctx)
@@ -74,7 +77,7 @@ func (m *steadyStream) run(t *testing.T, options verdicts.Options, settings stri
 	}()
 	for range hours {
 		time.Sleep(time.Hour)
-		st := Status{State: "running", Sinks: []SinkStatus{{Name: "db", Audit: s.auditStatus(&openStream{audits: follower}, "db")}}}
+		st := Status{State: "running", Sinks: []SinkStatus{{Name: "db", Audit: s.auditStatus(o, "db", nil)}}}
 		st.Verdict = st.verdict()
 		hourly = append(hourly, st)
 	}

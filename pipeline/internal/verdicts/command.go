@@ -121,7 +121,8 @@ func about(all []audit.Finding, sink string) []audit.Finding {
 // escapesNodes reports whether a background audit can pass although the cause of a finding remains. A backlog does not
 // count, because the status reports it.
 func escapesNodes(f audit.Finding) bool {
-	return isFault(f) && !slices.Contains([]string{"damage", "missing", "waiting", "rows_stale", "sink", "reject_log", "duplicate_log"}, f.Kind)
+	return !slices.Contains([]string{"damage", "lost", "missing", "waiting", "rows_missing", "rows_extra", "rows_stale", "value",
+		"unreadable", "uncounted", "unrepaired", "sink", "reject_log", "duplicate_log"}, f.Kind)
 }
 
 // summary describes a finding without keys or values.

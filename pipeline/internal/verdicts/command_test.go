@@ -20,11 +20,11 @@ type manual struct {
 }
 
 var (
-	plain      = manual{extent: Extent{change.Coverage, AllRules}}
-	sample     = manual{extent: Extent{change.Values, AllRules}, share: 0.1}
-	allValues  = manual{extent: Extent{change.Values, AllRules}, share: 1}
-	endToEnd   = manual{extent: Extent{change.Values, SourceRecords}, share: 1}
-	incomplete = manual{extent: Extent{change.Values, AllRules}, share: 1, verdict: audit.Incomplete}
+	plain      = manual{extent: Extent{change.Coverage, change.AllRules}}
+	sample     = manual{extent: Extent{change.Values, change.AllRules}, share: 0.1}
+	allValues  = manual{extent: Extent{change.Values, change.AllRules}, share: 1}
+	endToEnd   = manual{extent: Extent{change.Values, change.SourceRecords}, share: 1}
+	incomplete = manual{extent: Extent{change.Values, change.AllRules}, share: 1, verdict: audit.Incomplete}
 )
 
 func (m manual) finds(kind string) manual {
@@ -104,24 +104,18 @@ func TestNodesKeepAFailureThatTheirAuditsCannotSee(t *testing.T) {
 	})
 }
 
-func TestNodesKeepAFailureUntilItsStoredFindingIsWithdrawn(t *testing.T) {
-	inCluster(t, func(c *cluster) {
-		w, _ := c.start("a")
-		replaceFindings := func(all ...change.Finding) {
-			store := change.Store{Bucket: c.options.Bucket, Stream: "s"}
-			if err := store.UpdateFindings(c.Context(), "db", func(change.Finding) bool { return true }, all); err != nil {
-				c.Fatal(err)
-			}
+// The report repeats the findings that are still in the log, so one without findings shows that they have ended.
+func TestAnyAuditEndsAFailureWhoseFindingsWereAllInTheLog(t *testing.T) {
+	entry := new(int64(1))
+	deep := Result{Sink: "db", Whole: true, Extent: Extent{change.Values, change.AllRules}, Nodes: Extent{Depth: change.Values}, Entry: entry}
+	shallow := deep
+	shallow.Extent.Depth = change.Coverage
+	for kind, stays := range map[string]bool{"value": false, "overdue": true} {
+		failed := Verdict{}.afterCommand(&audit.Report{Findings: []audit.Finding{{Kind: kind, Sink: "db"}}}, time.Now(), deep)
+		if next := failed.afterCommand(&audit.Report{}, time.Now(), shallow); failed.State != Failed || (next.State == Failed) != stays {
+			t.Errorf("after a finding of the kind %s, the verdicts are %+v and %+v", kind, failed, next)
 		}
-		replaceFindings(change.Finding{Kind: "rows_missing", Sink: "db", Depth: change.Rows})
-		c.record(manual{extent: Extent{change.Rows, AllRules}, finding: "rows_missing"})
-		c.during(3 * time.Hour)
-		c.shows(w, Failed, "")
-		replaceFindings()
-		w.Recheck()
-		c.during(time.Minute)
-		c.shows(w, Verified, "")
-	})
+	}
 }
 
 func TestARunningBackgroundAuditDoesNotOverwriteALaterFailure(t *testing.T) {
