@@ -64,7 +64,7 @@ func (p *positions) Next(ctx context.Context) (out complete.Position, _ error) {
 			return errors.New("replication slot " + p.config.Slot + " no longer has the changes that raw lacks")
 		}
 		if out.Held, err = p.heldTables(ctx, db, m); err == nil {
-			out.Time = p.pass(m.LSN)
+			out.Time, out.Listed = p.pass(m.LSN), true
 		}
 		return err
 	})

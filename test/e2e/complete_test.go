@@ -60,6 +60,41 @@ func TestReplicaOfPostgresIsCompleteOnlyWithAllEarlierCommits_Long(t *testing.T)
 	b.twgd(3, "wait s/db --timeout 0s --topic public.orders "+through, "lacks")
 }
 
+func TestWaitBelievesTheStoredTimesOfAPostgresSourceWithoutANode_Long(t *testing.T) {
+	t.Parallel()
+	b := layPostgres(t, logicalServer(t, false, nil), `CREATE TABLE orders (id int PRIMARY KEY); INSERT INTO orders VALUES (1);
+		CREATE TABLE unused (id int PRIMARY KEY)`, "public.*")
+	b.node.Streams[0].Sinks[0].Other = map[string]any{"heartbeat": "1h"} // as `twgd init` writes it
+	b.twgd(0, "run --once")
+	b.twgd(0, "run --once")
+	stored := time.Unix(harness.Query[int64](t, b.replica, storedTimeSQL)[0], 0)
+	if time.Since(stored) > time.Hour {
+		t.Fatalf("the table has stored %v", stored)
+	}
+	wait := "wait s/db --timeout 0s --through " + stored.Add(-time.Minute).UTC().Format(time.RFC3339)
+	const ofOrders = " --topic public.orders"
+
+	t.Log("later changes do not matter")
+	b.exec("INSERT INTO orders VALUES (2)")
+	b.twgd(0, wait, "is complete through")
+	b.twgd(0, wait+ofOrders, "is complete through")
+	b.twgd(3, "wait s/db --timeout 0s --through now", "timed out")
+	b.twgd(3, wait+" --topic public.other", "has no topic public.other")
+
+	t.Log("a table that the sink lacks does")
+	b.exec("CREATE TABLE items (id int PRIMARY KEY); INSERT INTO items VALUES (7)")
+	b.twgd(3, wait, "table public.items is not being read")
+	b.twgd(3, wait+" --topic public.items", "table public.items is not being read")
+	b.twgd(0, wait+ofOrders, "is complete through")
+
+	t.Log("even if raw has it")
+	b.twgd(0, "run --once")
+	harness.Exec(t, b.replica, `DROP TABLE "public.items"`)
+	b.exec("INSERT INTO orders VALUES (3)")
+	b.twgd(3, wait, "not known to be complete through any time")
+	b.twgd(0, wait+ofOrders, "is complete through")
+}
+
 func TestStoredTimeDoesNotCountForAnAddedTopicOrADamagedTable_Long(t *testing.T) {
 	t.Parallel()
 	dsn := suite.Database(t)

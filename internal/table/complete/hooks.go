@@ -49,6 +49,8 @@ type Position struct {
 	Ends map[record.Partition]int64
 	// Held has the topics that the position does not apply to, each with the reason.
 	Held map[string]string
+	// Listed means that the source has no topic with records besides those in Ends, Held and raw. A Time implies it.
+	Listed bool
 }
 
 // Positions reports those of one source. One goroutine uses it.

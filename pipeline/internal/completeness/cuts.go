@@ -33,6 +33,8 @@ type head struct {
 // reading is the state of the whole stream at a time.
 type reading struct {
 	time time.Time // zero if only the partitions are known
+	// listed means that ends has all topics of the source. Otherwise it may have only those of raw.
+	listed bool
 	// ends has all partitions, with the end in the source or else endOfRaw.
 	ends map[record.Partition]int64
 	held map[string]string // see complete.Position.Held
@@ -57,8 +59,9 @@ func (c *cutter) read(ctx context.Context) (reading, error) {
 		position, fault = complete.Position{}, fmt.Errorf("the position of the source cannot be read: %w", fault)
 	}
 	r := reading{ends: map[record.Partition]int64{}, held: position.Held, rawSince: time.Now()}
+	listed := position.Listed || !position.Time.IsZero()
 	listing := ctx
-	if position.Ends != nil || position.Time.IsZero() { // the listing only adds the chains of deleted topics
+	if position.Ends != nil || !listed { // the listing only adds the chains of deleted topics
 		listing = raw.Polling(ctx)
 		r.rawSince = r.rawSince.Add(-formerChainAge)
 	}
@@ -78,7 +81,7 @@ func (c *cutter) read(ctx context.Context) (reading, error) {
 		r.ends[p] = max(end, 0)
 	}
 	r.addHeldTopics()
-	r.time = position.Time
+	r.time, r.listed = position.Time, listed
 	return r, fault
 }
 

@@ -80,7 +80,7 @@ func (s *step) judgeStoredTimes(ctx context.Context, r *reading) {
 	}
 	for _, t := range s.tables {
 		shared := topics[t.name] > 1
-		if r.time.IsZero() && (shared || s.Tracker.opt.Discovers) { // the reading may lack topics
+		if !r.listed && (shared || s.Tracker.opt.Discovers) { // the reading may lack topics
 			continue
 		}
 		from, counts := time.Time{}, true

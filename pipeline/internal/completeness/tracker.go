@@ -151,7 +151,7 @@ func (t *Tracker) round(ctx context.Context, last bool) {
 	timed, cancel := context.WithTimeout(ctx, requestTime)
 	r, err := t.cutter.read(timed)
 	cancel()
-	t.listed = t.listed || !r.time.IsZero()
+	t.listed = t.listed || r.listed
 	unmarked := t.checkMarkers(ctx)
 	partitions := slices.SortedFunc(maps.Keys(r.ends), record.Partition.Compare)
 	var steps []*step
