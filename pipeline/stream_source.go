@@ -17,6 +17,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/internal/sourcelease"
 	"github.com/stream-arrow/twgd/pipeline/internal/sourcestore"
 	"github.com/stream-arrow/twgd/pipeline/schema"
+	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sources"
 )
 
@@ -29,6 +30,9 @@ func (s *Stream) sourceDeps(o *openStream, exclusive bool) sources.Deps {
 		Client: s.opt.client(), Member: s.opt.Node + "." + s.opt.Instance + "." + name, Log: s.log, Ahead: s.ahead.Load, Linger: s.linger,
 		Alone: exclusive, Slot: o.slot, FirstStart: s.firstStart(o), Stream: name, Once: s.opt.Once, Peers: s.opt.Peers, Notices: o.notices,
 		Store: sourcestore.New(o.bucket, name), Recent: intake.Recent(o.raw), XML: s.cfg.Decode.Value.Format == "xml",
+		MissedDeletes: func(ctx context.Context, p record.Partition, removed record.Span) error {
+			return o.findings.ReportMissedDeletes(ctx, s.cfg.replicasWithDeletes(), p, removed)
+		},
 		Counters: func(c sources.Counter, label string, n int) { s.opt.Metrics.counted(name, c, label, n) },
 		Gauges:   func(g sources.Gauge, value float64) { s.opt.Metrics.measured(name, g, value) },
 		Schema: func(ctx context.Context, avro string) (record.Header, error) {
@@ -47,6 +51,18 @@ func (s *Stream) sourceDeps(o *openStream, exclusive bool) sources.Deps {
 		deps.Leases = sourcelease.Leases{Client: s.opt.Leases, Stream: name, Self: s.opt.client(), Peers: s.opt.Peers}
 	}
 	return deps
+}
+
+// replicasWithDeletes returns the ids of the sinks that keep a deleted row if they miss a tombstone. One whose key is in
+// the value ignores tombstones, but with Debezium's it also misses the delete event, which compaction has removed.
+func (s *Config) replicasWithDeletes() (ids []string) {
+	for _, c := range s.Sinks {
+		keying, _ := sinks.KeyingOf(c.Options)
+		if sinks.KeepsLatest(c.Options) && !keying.IgnoreDeletes && (!keying.FromValue || s.Decode.Value.Unwrap == "debezium") {
+			ids = append(ids, c.Name)
+		}
+	}
+	return ids
 }
 
 // definitions returns nil unless the source stores the definitions of its tables.

@@ -230,6 +230,10 @@ type Deps struct {
 	// A source calls it if an override hides the cluster's id from FirstStart. It may be nil.
 	AdmitCluster func(context.Context, Cluster) error
 
+	// MissedDeletes stores the suspicion that offsets which the source has removed had deletes among them. The source
+	// delivers no record after them until it has succeeded, and retries after an error. It may be nil.
+	MissedDeletes func(ctx context.Context, p Partition, removed Span) error
+
 	// Stream is the stream's name.
 	Stream string
 

@@ -67,38 +67,67 @@ func (c *chunk) noteHole(k *batch) {
 	c.passed = k.maxTimestamp
 }
 
-// judgeEvery limits the requests and the warnings for a partition, which may have millions of holes.
-const judgeEvery = time.Hour
+// A partition may have millions of holes, so the next one is judged only after the topic's retention of tombstones has
+// passed again, or within these bounds.
+const (
+	shortestJudgePause = time.Minute
+	longestJudgePause  = time.Hour
+)
 
-// seeHole warns in the background if the hole in a chunk may have included tombstones. The caller holds mu.
-func (s *Source) seeHole(c *chunk) {
-	p := c.part
-	if c.removed.span.Empty() || time.Since(p.judgedAt) < judgeEvery {
-		return
+// seeHole reports the hole in a chunk if it may have included tombstones. It returns after the report is stored, because
+// the hole is not met again once raw has the chunk. It fails only if the source is closed.
+func (s *Source) seeHole(c *chunk) error {
+	p, storedTimes := c.part, storedat.Of(s.guard)
+	if c.removed.span.Empty() || storedTimes == nil || time.Now().Before(p.nextJudge) {
+		return nil
 	}
-	p.judgedAt = time.Now()
-	storedTimes := storedat.Of(s.guard)
-	if storedTimes == nil || s.closed {
-		return
-	}
-	id := p.id
+	s.mu.Lock()
+	id, dropped := p.id, c.dropped
 	lag := backlog{hole: c.removed, resumed: p.stored}
-	s.spawn(func() {
-		ctx, cancel := context.WithTimeout(s.ctx, patience)
-		defer cancel()
-		lag.oldestStored, lag.previousStored = storedTimes(ctx, id, lag.span.From-1)
-		settings, _ := kafkaconn.TopicSettings(ctx, s.wire.Client, id.Topic, cleanupPolicy, deleteRetention) // reading needs no such privilege
-		retention := tombstoneRetention(settings)
-		if !mayCompact(settings) || !lag.beganBefore(time.Now().Add(-retention)) {
+	s.mu.Unlock()
+	if dropped {
+		return nil
+	}
+	retention, missed := s.judgeHole(id, &lag, storedTimes)
+	p.nextJudge = time.Now().Add(min(max(retention, shortestJudgePause), longestJudgePause))
+	if missed {
+		s.reportHole(id, lag.span, retention)
+	}
+	return s.ctx.Err()
+}
+
+// judgeHole returns the topic's retention of tombstones, and whether the stream was behind for longer than that.
+func (s *Source) judgeHole(id record.Partition, lag *backlog, storedTimes storedat.Times) (retention time.Duration, missed bool) {
+	ctx, cancel := context.WithTimeout(s.ctx, patience)
+	defer cancel()
+	settings, _ := kafkaconn.TopicSettings(ctx, s.wire.Client, id.Topic, cleanupPolicy, deleteRetention) // reading needs no such privilege
+	retention = tombstoneRetention(settings)
+	if !mayCompact(settings) {
+		return retention, false
+	}
+	lag.oldestStored, lag.previousStored = storedTimes(ctx, id, lag.span.From-1)
+	return retention, s.ctx.Err() == nil && lag.beganBefore(time.Now().Add(-retention))
+}
+
+// reportHole warns of missed tombstones. It retries until the suspicion is stored, or the source is closed.
+func (s *Source) reportHole(id record.Partition, removed record.Span, retention time.Duration) {
+	s.mu.Lock()
+	s.tell(sources.Notice{Kind: "tombstones_missed", Partition: id, Span: removed, Text: fmt.Sprintf(
+		"deletes may have been missed: compaction removed records of %s from offset %d on, while the stream was behind by more than the topic's %s (%v); "+
+			"a sink with keep: latest may keep deleted rows, which `twgd audit --end-to-end` names", id, removed.From, deleteRetention, config.Duration(retention))})
+	s.mu.Unlock()
+	for failures := 1; s.o.MissedDeletes != nil; failures++ {
+		err := s.o.MissedDeletes(s.ctx, id, removed)
+		if err == nil || s.ctx.Err() != nil {
 			return
 		}
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.tell(sources.Notice{Kind: "tombstones_missed", Partition: id, Span: lag.span, Text: fmt.Sprintf(
-			"deletes may have been missed: compaction removed records of %s from offset %d on, while the stream was behind by more than the topic's %s (%v); "+
-				"a sink with keep: latest may keep deleted rows, and no audit reports them; have the producer send the deletes again, "+
-				"or load a new table with a new stream", id, lag.span.From, deleteRetention, config.Duration(retention))})
-	})
+		if failures == 1 {
+			s.o.Log.Error("storing the finding about missed deletes failed; reading waits until a retry succeeds", "partition", id.String(), "error", err)
+		}
+		if sleep(s.ctx, backoff(failures), nil) != nil {
+			return
+		}
+	}
 }
 
 // backlog describes how far the stream was behind when it met a hole. The times are those of storedat.Times.

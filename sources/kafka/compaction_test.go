@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -59,12 +60,44 @@ func TestAStopLongerThanTheRetentionOfTombstonesIsReported(t *testing.T) {
 				t.Errorf("after a stop of %v, the notices are %v", stop, r.Notices)
 			}
 
-			w.gate = sourcetest.NewGate() // the advised new stream
+			w.gate = sourcetest.NewGate() // a new stream
 			if r := w.readThrough(6, time.Now()); r.Noticed("tombstones_missed") || slices.Contains(r.Values[r.Only()], "deleted") {
 				t.Errorf("a first load has the values %v and the notices %v", r.Values, r.Notices)
 			}
 		})
 	}
+}
+
+func TestNoRecordAfterAHoleIsDeliveredBeforeItsReportIsStored(t *testing.T) {
+	bubble(t, func(w *world) {
+		w.check(w.cluster.CreateTopic("orders", 1, map[string]string{cleanupPolicy: "compact"}))
+		cl := w.client()
+		for _, key := range []string{"kept", "updated", "updated", "last"} {
+			w.check(cl.ProduceSync(w.ctx, &kgo.Record{Topic: "orders", Key: []byte(key), Value: []byte(key)}).FirstErr())
+		}
+		w.cluster.Compact()
+		stored := make(chan record.Span, 1)
+		writable := time.Now().Add(time.Minute)
+		o := w.options()
+		o.MissedDeletes = func(_ context.Context, _ record.Partition, removed record.Span) error {
+			if time.Now().Before(writable) {
+				return errors.New("the bucket is unreachable")
+			}
+			stored <- removed
+			return nil
+		}
+		r := sourcetest.Read(t, timedSource{must(New(o)), time.Now().Add(-48 * time.Hour)}, w.gate)
+		defer r.Close()
+		p := r.Only()
+		r.For(59 * time.Second)
+		if r.Next[p] > 1 {
+			t.Errorf("the offsets before %d were delivered without a stored report", r.Next[p])
+		}
+		r.Until("the end", func() bool { return r.Next[p] == 4 })
+		if got := <-stored; got != (record.Span{From: 1, To: 2}) {
+			t.Errorf("the report has the offsets %v", got)
+		}
+	})
 }
 
 func TestOnlyMissingRecordsAreAHole(t *testing.T) {

@@ -67,7 +67,7 @@ type part struct {
 	end       int64  // end of the log; -1 until known
 	stall     stall
 	replica   replica
-	judgedAt  time.Time // when a hole was last checked for missed tombstones
+	nextJudge time.Time // before which no hole is checked for missed tombstones; only the decoder uses it
 }
 
 type state uint8

@@ -238,7 +238,7 @@ func (s *Intake) startOf(ctx context.Context, p record.Partition, genesis func(c
 	}
 }
 
-// storedTimes is a storedat.Times. It serves only a warning, so an error leaves a time unknown.
+// storedTimes is a storedat.Times. An error leaves a time unknown, and the source then judges by timestamps.
 func (s *Intake) storedTimes(ctx context.Context, p record.Partition, offset int64) (oldest, atOffset time.Time) {
 	head, err := s.opt.Raw.Head(ctx, p)
 	if err != nil {
