@@ -57,8 +57,8 @@ type latestPartition struct {
 	suppliers *suppliers
 }
 
-// compareLatest compares each table of sink i.
-func (a *auditor) compareLatest(ctx context.Context, i int) {
+// replicaTeam returns the comparers for the records of sink i, which is a replica.
+func (a *auditor) replicaTeam(i int) *compare.Team {
 	decode := a.Decode
 	if decode != nil {
 		decode = decode.ForReplica(nil).Following(a.definitionsFor(i))
@@ -69,7 +69,12 @@ func (a *auditor) compareLatest(ctx context.Context, i int) {
 			c.Derive = deriveLatest(func(ctx context.Context, p record.Partition) (*derivation, error) { return a.derivation(ctx, p, i) })
 		}
 	}
-	team := compare.NewTeam(comparers...)
+	return compare.NewTeam(comparers...)
+}
+
+// compareLatest compares each table of sink i.
+func (a *auditor) compareLatest(ctx context.Context, i int) {
+	team := a.replicaTeam(i)
 	tables := map[string]*latestTable{}
 	for n := range a.facts.Partitions {
 		f := &a.facts.Partitions[n]
