@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/change/remedy"
 	"github.com/stream-arrow/twgd/internal/format/avrofile"
 	"github.com/stream-arrow/twgd/internal/objstore"
@@ -108,6 +109,8 @@ type Options struct {
 
 	EndToEnd bool   // also compare the source's records with raw; Sample limits that too
 	Source   Source // how to read them
+	// Open has the stream's open findings. For those about missed tombstones, EndToEnd compares replicas with the source.
+	Open []change.Finding
 
 	Now      func() time.Time
 	Progress func(what string) // called with the current step
@@ -262,6 +265,7 @@ func (a *auditor) gather(ctx context.Context) error {
 	} else if a.EndToEnd && !a.facts.Sole { // without raw, the values are compared with the source
 		a.compareSource(ctx)
 	}
+	a.findUndeletedRows(ctx)
 	if a.Rules.Strict && a.Source.Read != nil && !a.facts.Sole {
 		a.dateUnread(ctx)
 	}

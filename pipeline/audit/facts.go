@@ -74,7 +74,8 @@ type Facts struct {
 
 	dedupUnreadable string // why the history of duplicate checks could not be read
 
-	source *sourceFacts // nil if the source's records were not compared
+	source    *sourceFacts // nil if the source's records were not compared
+	undeleted []*undeletedRows
 }
 
 // Forgotten is a request to remove a person's records.

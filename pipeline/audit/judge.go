@@ -52,14 +52,15 @@ type Report struct {
 
 	SourceTables []SourceTableReport `json:"source_tables,omitempty"` // what Source sums up, if the source has tables
 
-	outcomes map[sinkPartition]outcome
+	outcomes  map[sinkPartition]outcome
+	undeleted []*undeletedRows
 }
 
 // Finding is a problem. With any finding, not everything is accounted for.
 type Finding struct {
 	// damage, gap, log, ahead, lost, missing, expired, rejected, rows_missing, rows_extra, uncounted, original_rejected,
 	// original_missing, earlier_rows, sink, reject_log, duplicate_log, topic, value, misfit, unreadable, query, absent_field,
-	// source_missing, source_changed, source_extra, old_rows_missing, erased_rows, overdue, foreign, unread, ignored, uncompared or unrepaired
+	// source_missing, source_changed, source_extra, tombstones_missed, old_rows_missing, erased_rows, overdue, foreign, unread, ignored, uncompared or unrepaired
 	Kind      string       `json:"kind"`
 	Topic     string       `json:"topic,omitempty"`
 	Partition *int32       `json:"partition,omitempty"`
@@ -139,6 +140,7 @@ func Judge(f Facts, r Rules) Report {
 		j.partition(&f.Partitions[i])
 	}
 	j.endToEnd()
+	j.missedTombstones()
 	j.examinations()
 	j.openSuspects()
 	j.expiredRows()

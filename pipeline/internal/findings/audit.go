@@ -42,6 +42,8 @@ func (a Audit) Stored(f audit.Finding) (stored change.Finding, logged bool) {
 	switch {
 	case f.Kind == change.OldRowsMissing:
 		stored.Depth, stored.Count = change.Rows, f.Count
+	case f.Kind == change.TombstonesMissed:
+		stored.Count = f.Count
 	case probed || f.Count > 1 || a.Options.Sample != (audit.Sample{}): // the span is only that of one difference
 		stored.Span = nil
 	}
@@ -93,6 +95,8 @@ func (a Audit) Disproves(f change.Finding) bool {
 		return false
 	}
 	switch {
+	case f.Kind == change.TombstonesMissed: // if rows remain, the report has a finding that replaces it
+		return a.Report.FoundAllUndeleted(f)
 	case f.Reach == change.SourceRecords:
 		return o.EndToEnd && o.Sample == audit.Sample{} && o.Since.IsZero() && !a.hindered(f.Sink, "source")
 	case f.Kind == change.OldRowsMissing: // other audits count only some of the old rows, or none
@@ -117,6 +121,10 @@ func (a Audit) Amend(state standing.State, stream string) {
 			return true
 		}
 		reported[subject{f.Kind, f.Sink, f.Topic}] = true
+		if logged && stored.Class() == change.Loss && a.Options.Rules.AcceptGaps {
+			r.Notes = append(r.Notes, f.Text)
+			return true
+		}
 		if f.Kind == "sink" || f.Kind == change.Unreadable { // an inspection calls the same damage unsound
 			reported[subject{change.Unsound, f.Sink, f.Topic}] = true
 		}
