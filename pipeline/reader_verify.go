@@ -36,6 +36,7 @@ func (s *RawReader) verify(ctx context.Context, o audit.Options) (v verification
 	}
 	a := findings.Audit{Options: &o, Report: &v.Report, Began: time.Now()}
 	before, unread := s.findingLog().Load(ctx)
+	o.Open = before.Open()
 	v.Report, err = s.Audit(ctx, o)
 	if err != nil {
 		return v, err
