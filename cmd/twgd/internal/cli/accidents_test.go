@@ -44,6 +44,11 @@ var accidents = []accident{
 	{name: "old rows are lost for good", sinks: []string{"postgres"}, kind: "old_rows_missing", class: damage, accepted: true,
 		happen: then((*damageLab).expireRaw, executes("DELETE FROM hit WHERE id = 1"), audits("--rows"))},
 	{name: "the source deletes unread records", sinks: allSinks, kind: "gap", class: loss, accepted: true, happen: loseRecords},
+	{name: "compaction removes unread updates", sinks: replicaSinks, kind: "tombstones_missed", class: doubt, prepare: compactedReplica, happen: missUpdate},
+	{name: "a tombstone is missed and sent again", sinks: replicaSinks, kind: "tombstones_missed", class: loss, prepare: compactedReplica,
+		happen: then(missTombstone, audits("--end-to-end")), correct: resendTombstone},
+	{name: "a tombstone is missed for good", sinks: []string{"delta"}, kind: "tombstones_missed", class: loss, accepted: true, prepare: compactedReplica,
+		happen: then(missTombstone, audits("--end-to-end"))},
 
 	// The audit's own tests provoke the following kinds. Here they are only written to the log.
 	{name: "a row is doubled", sinks: []string{"delta"}, kind: "rows_extra", class: damage, happen: logs("rows_extra", change.Values)},
