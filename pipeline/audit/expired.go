@@ -241,6 +241,7 @@ func (j *judge) expiredRows() {
 			if e.missing > 0 {
 				j.found(f.Partition, oldRowsMissing, s.Name, &e.span, "sink %s is missing %s in %v of %v, which raw no longer has; restore them from a backup, "+
 					"or %s if old rows are deleted on purpose", s.Name, plural.Count(e.missing, "row"), e.span, f.Partition, s.adviceOnOldRows())
+				j.report.Findings[len(j.report.Findings)-1].Count = e.missing
 			}
 		}
 	}

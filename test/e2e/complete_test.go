@@ -123,7 +123,7 @@ func TestStoredTimeDoesNotCountForAnAddedTopicOrADamagedTable_Long(t *testing.T)
 
 	harness.Exec(t, dsn, "DELETE FROM orders WHERE __kafka_offset = 1")
 	b.exits(3, "missing", "audit", "--values")
-	b.exits(3, "an audit has found missing or changed rows", wait...)
+	b.exits(3, "is damaged: rows are missing", wait...)
 	b.exits(0, "", "apply", "--yes")
 	b.auditsClean()
 	b.exits(0, "is complete through", wait...)

@@ -96,6 +96,13 @@ var scenes = []scene{
 			s.Sinks[0].Audit = &pipeline.AuditStatus{State: "verified", At: time.Now(), Text: "verified 12m ago (100% of raw)"}
 			s.Sinks[1].Audit = &pipeline.AuditStatus{State: "failed", At: time.Now(), Text: "audit failed 12m ago: <b>qty differs"}
 		}},
+	{name: "damaged-table", parts: 24, nodes: 3, level: "bad", young: true,
+		sentence: "orders: table lake.topic_0500 is damaged; run `twgd apply`; " + strings.TrimPrefix(blockedTable, "orders: "),
+		shows: []string{`<p class="bad">table lake.topic_0500 is damaged; run `, `<tbody><tr><td>lake.topic_0500</td><td class="bad">damaged</td>`, "998 live; 1 damaged)"},
+		stream: func(s *pipeline.Status) {
+			thousandTables(s)
+			s.Sinks[0].Findings = []pipeline.Finding{{Class: "damage", Sink: "lake", Table: "lake.topic_0500", Text: "table lake.topic_0500 is damaged", Remedy: "run `twgd apply`"}}
+		}},
 	{name: "audits-behind", parts: 24, nodes: 3, level: "warn", young: true, shows: []string{"<span>verified 12m ago (40% of raw)</span>", `class="warn">sink db: verified 12m ago (40% of raw); set audit.time_share`},
 		sentence: "orders: the background audits of sink db cannot keep up; keeping up with the source at 48,201 records/s.",
 		stream: func(s *pipeline.Status) {

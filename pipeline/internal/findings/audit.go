@@ -40,6 +40,8 @@ func (a Audit) Stored(f audit.Finding) (stored change.Finding, logged bool) {
 	probed := f.Offset != nil && stored.Depth == change.Coverage
 	kind := change.KindOf(f.Kind)
 	switch {
+	case f.Kind == change.Lost:
+		stored.Depth = change.Coverage
 	case f.Kind == change.OldRowsMissing:
 		stored.Depth, stored.Count = change.Rows, f.Count
 	case f.Kind == change.TombstonesMissed:
@@ -99,8 +101,10 @@ func (a Audit) Disproves(f change.Finding) bool {
 		return a.Report.FoundAllUndeleted(f)
 	case f.Reach == change.SourceRecords:
 		return o.EndToEnd && o.Sample == audit.Sample{} && o.Since.IsZero() && !a.hindered(f.Sink, "source")
-	case f.Kind == change.OldRowsMissing: // other audits count only some of the old rows, or none
-		return v != nil && a.SawAll(f.Sink) && (!o.Incremental || v.ExpiredCounted >= v.Expired)
+	case f.Kind == change.Lost: // every audit compares all of the coverage
+		return true
+	case f.Kind == change.OldRowsMissing:
+		return v != nil && v.OldRowsCounted
 	case o.Incremental && cmp.Or(f.Detector, change.AnAudit) != change.AnAudit: // the checkpoint knows nothing of it
 		return v != nil && v.Compared == v.Offsets
 	}

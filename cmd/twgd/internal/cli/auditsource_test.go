@@ -64,6 +64,10 @@ func TestEndToEndAuditComparesFilesWithRaw_Slow(t *testing.T) {
 
 	l.must(os.Remove(csv))
 	l.must(os.Remove(late))
+	l.wants(exit.Audit, []string{"no record was compared", "unrepaired: raw"}, "audit", "--end-to-end", "-c", file)
+	for _, kind := range []string{"source_missing", "source_changed"} {
+		l.wants(exit.Done, []string{"accepted: sink lake is damaged"}, "raw", "accept-gaps", "--kind", kind, "-c", file)
+	}
 	l.wants(exit.Incomplete, []string{"no record was compared"}, "audit", "--end-to-end", "-c", file)
 }
 

@@ -52,7 +52,7 @@ func TestANodeReportsAnAlteredValueUntilApplyRepairsIt_Slow(t *testing.T) {
 	e.replace("every: 1s", "every: 1d")
 	e.start(e.file)
 	e.auditSays("failed", "email")
-	e.run(exit.Done, "status", "the audit of sink lake has failed", "lake: audit failed ", "run `twgd apply -c "+e.file+"`")
+	e.run(exit.Done, "status", "of sink lake is damaged: values differ", "lake: audit failed ", "run `twgd apply -c "+e.file+" --stream orders`")
 	e.run(exit.Done, "apply --yes")
 	e.auditSays("verified", "")
 	e.has("lake", "email", "1=a 3=c")
@@ -144,7 +144,7 @@ func TestTheStatusShowsTheVerdictOfAManualAudit(t *testing.T) {
 			e.alterEmail()
 			e.run(exit.Audit, "audit --values", "secret")
 			e.auditSays("failed", "email")
-			e.run(exit.Done, "audit")
+			e.run(exit.Audit, "audit", "unrepaired: sink lake")
 			e.run(exit.Done, "audit --values --skip-sink lake")
 			e.stop()
 			if stored := e.contents("raw", "verdicts.json")[e.dir+"/raw/orders/_audit/verdicts.json"]; !strings.Contains(stored, `"failed"`) || strings.Contains(stored, "secret") {
@@ -152,7 +152,7 @@ func TestTheStatusShowsTheVerdictOfAManualAudit(t *testing.T) {
 			}
 			e.start(e.file)
 			e.auditSays("failed", "email")
-			e.run(exit.Done, "status", "the audit of sink lake has failed", "run `twgd apply -c ")
+			e.run(exit.Done, "status", "of sink lake is damaged", "run `twgd apply -c ")
 			e.run(exit.Done, "apply --yes")
 			if every == "never" {
 				e.run(exit.Done, "audit --values")

@@ -252,7 +252,7 @@ func TestAuditFindsWhatIsMissing_Slow(t *testing.T) {
 		l.wants(exit.Damaged, []string{"damage: the duplicate log of orders/0", "orders/_duplicates/"}, "audit", "-c", file, "--full")
 	})
 	l.wants(exit.Done, []string{"1 partition is intact"}, "raw", "verify", "-c", file)
-	l.wants(exit.Done, nil, "audit", "-c", file, "--full")
+	l.wants(exit.Done, nil, "audit", "-c", file, "--full", "--rows") // only a count ends the finding of a count
 }
 
 // hidden moves a file away while f runs.

@@ -103,7 +103,7 @@ func TestAuditNoticesRowsOfAnotherPlan_Slow(t *testing.T) {
 	for _, plan := range plans {
 		l.must(os.Remove(plan))
 	}
-	l.wants(exit.Incomplete, []string{"were not counted", "is missing"}, "audit", "-c", file, "--rows")
+	l.wants(exit.Audit, []string{"INCOMPLETE", "were not counted", "is missing", "unrepaired: "}, "audit", "-c", file, "--rows")
 	l.wants(exit.Done, []string{"2 rows rebuilt"}, "sink", "rebuild", "-c", file, "orders/lake")
 	l.auditsAs(file, tables.Counts{Written: 2, Filtered: 1})
 }

@@ -196,7 +196,7 @@ func TestApplyRepairsWhatAnAuditHasFound_Slow(t *testing.T) {
 	}
 	e.run(exit.Audit, "audit --values")
 	e.run(exit.Audit, "audit --strict", "unrepaired: sink lake", " apply -c ")
-	e.run(exit.Done, "audit", "UNREPAIRED DIFFERENCES", "has not been repaired") // it looks less closely, and must not withdraw the finding
+	e.run(exit.Audit, "audit", "UNREPAIRED DAMAGE", "could not disprove") // it looks less closely, and must not withdraw the finding
 	e.run(exit.Audit, "plan --check", "! sink lake", "audit of")
 	e.apply("")
 	if report := e.wants(exit.Done, nil, "audit", "-c", e.file); strings.Contains(report, "UNREPAIRED") {
