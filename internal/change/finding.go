@@ -113,7 +113,7 @@ func (f Finding) Origin() string {
 
 // spans returns the offsets of raw that a finding about a sink concerns.
 func (f Finding) spans(raw map[record.Partition]record.Span, k *Sink) Spans {
-	if f.Kind == Unreadable || f.Kind == "uncounted" || f.Kind == Unsound {
+	if f.Kind == Unreadable || f.Kind == "uncounted" || f.Kind == Unsound || f.Kind == RolledBack {
 		return f.unreadableSpans(raw, k)
 	}
 	out := Spans{}

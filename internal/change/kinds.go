@@ -25,6 +25,7 @@ const (
 	ByRewrite               // `twgd apply` writes the rows again
 	ByBackup                // raw no longer has the records, so only a backup of the table has the rows
 	ByResend                // the producer must send something again
+	ByMask                  // `twgd apply --allow-loss` masks the stored values
 )
 
 // Kind describes one kind of finding.
@@ -39,9 +40,13 @@ type Kind struct {
 // The kinds that code outside the audit refers to.
 const (
 	Lost             = "lost"
+	RowsMissing      = "rows_missing"
 	Unreadable       = "unreadable"
 	Unsound          = "unsound"
 	OldRowsMissing   = "old_rows_missing"
+	StartedLate      = "started_late"
+	RolledBack       = "rolled_back"
+	Unmasked         = "unmasked"
 	LogCorrupt       = "findings_corrupt"
 	Unlogged         = "audit_failed" // stands for a verdict whose findings are not in the log
 	Gap              = "gap"          // stands for a marker of lost records
@@ -55,7 +60,7 @@ const Unrepaired = "unrepaired"
 // audit's other kinds are faults, such as a backlog, which only its verdict has.
 var Kinds = map[string]Kind{
 	Lost:           {Class: Damage, Remedy: ByRewrite, Symptom: "rows are missing"},
-	"rows_missing": {Class: Damage, Remedy: ByRewrite, Symptom: "rows are missing"},
+	RowsMissing:    {Class: Damage, Remedy: ByRewrite, Symptom: "rows are missing"},
 	"rows_extra":   {Class: Damage, Remedy: ByRewrite, Symptom: "there are extra rows"},
 	"value":        {Class: Damage, Remedy: ByRewrite, Symptom: "values differ from raw"},
 	Unreadable:     {Class: Damage, Remedy: ByRewrite, Symptom: "rows are unreadable"},
@@ -63,6 +68,9 @@ var Kinds = map[string]Kind{
 	Unsound:        {Class: Damage, Remedy: ByRewrite, Symptom: "a part of it is missing or corrupt"},
 	Unlogged:       {Class: Damage, Remedy: ByRewrite, Symptom: "an audit has found missing or changed rows"},
 	OldRowsMissing: {Class: Damage, Remedy: ByBackup, Symptom: "rows that are older than raw are missing"},
+	RolledBack:     {Class: Damage, Remedy: ByRewrite, Symptom: "a rollback has undone its last rebuild, and with it any mask"},
+	Unmasked:       {Class: Damage, Remedy: ByMask, Symptom: "after a rollback, rows that are older than raw may have unmasked values again"},
+	StartedLate:    {Class: Doubt, Remedy: ByResend, Symptom: "it lacks the keys whose latest record raw had already deleted"},
 	LogCorrupt:     {Class: Damage, Remedy: ByAudit, Symptom: "the log of findings is corrupt, so damage may have been forgotten"},
 
 	"source_missing": {Class: Damage, Remedy: ByAudit, Symptom: "records of the source are missing", OfSource: true},

@@ -92,6 +92,12 @@ func remedy(f change.Finding, stream string) string {
 		return "to repair it, run `twgd apply" + ofStream + "`, and then `twgd audit --values" + ofStream + "`"
 	case f.Repairable():
 		return "to repair it, run `twgd apply" + ofStream + "`"
+	case kind.Remedy == change.ByMask && f.Manual:
+		return "they cannot be masked again; have the source send them again, or erase their records with `twgd forget --to TIME`; afterwards, or " + accept
+	case kind.Remedy == change.ByMask:
+		return "to mask them, run `twgd apply" + ofStream + " --allow-loss`; " + accept
+	case f.Kind == change.StartedLate:
+		return "have the source send all rows again; afterwards, or " + accept
 	case kind.Remedy == change.ByBackup && f.Depth == change.Unprovable:
 		return "restore the table from a backup, or have the source send all rows again; afterwards, or " + accept
 	case kind.Remedy == change.ByBackup:
