@@ -109,6 +109,13 @@ type Condition struct {
 	// Uncertain counts the entries of Damage that may have removed no row of raw, such as another program's delete.
 	Uncertain int
 
+	// Vacant has the partitions of which the destination has neither rows nor coverage, as after a table was dropped.
+	Vacant []sinks.Partition
+	// Gutted has the partitions whose table covers offsets older than raw, and has lost data that may have had their rows.
+	Gutted []sinks.Partition
+	// Undone has the partitions whose table was rolled back to before its last Mend or Swap. Damage says so too.
+	Undone []sinks.Partition
+
 	// Replace means that the rows cannot be rewritten in place. The sink must be a Replacer.
 	Replace bool
 	// Covered is the destination's coverage, as far as it is readable. It is needed only with Replace.

@@ -74,10 +74,9 @@ func (t *table) Survey(ctx context.Context) (*lakehouse.Survey, error) {
 	if err != nil {
 		return nil, err
 	}
-	if undone, err := v.restoredBeforeRepair(ctx); err != nil {
+	s.result.Undone, err = v.restoredBeforeRepair(ctx)
+	if err != nil {
 		return nil, err
-	} else if undone {
-		s.result.Damage = append(s.result.Damage, lakehouse.Undone)
 	}
 	if t.deletedKeys != nil {
 		s.result.Keys, err = t.deletedKeys.Survey(ctx)

@@ -111,7 +111,7 @@ func (s *survey) readHistory() {
 			continue
 		}
 		if snapshot.ID != s.meta.Snapshots[repair].ID {
-			s.result.Damage = append(s.result.Damage, lakehouse.Undone)
+			s.result.Undone = true
 		}
 		repair = -1
 	}

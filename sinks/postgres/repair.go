@@ -118,6 +118,12 @@ func (r repairer) Inspect(ctx context.Context, g ability.Goal) (c ability.Condit
 		c.Notes = append(c.Notes, d.keptNotes()...)
 		c.Refusal = cmp.Or(c.Refusal, d.Refusal)
 		maps.Copy(c.Covered, d.Covered)
+		switch {
+		case d.table == nil && d.sink.badName == nil:
+			c.Vacant = append(c.Vacant, d.partitions...)
+		case d.missing && d.former == "":
+			c.Gutted = append(c.Gutted, d.partitions...)
+		}
 	}
 	return c, err
 }

@@ -105,8 +105,8 @@ func (e *expiry) expirable(ctx context.Context) (map[metacol.Origin]record.SpanS
 	if survey == nil || err != nil {
 		return nil, err
 	}
-	if len(survey.Damage) > 0 { // the coverage of other writers may be incomplete
-		return nil, tablesink.Blocked("%s; run `twgd apply` to repair it", survey.Damage[0])
+	if damage := survey.damage(); len(damage) > 0 { // the coverage of other writers may be incomplete
+		return nil, tablesink.Blocked("%s; run `twgd apply` to repair it", damage[0])
 	}
 	var claims []metacol.Claim
 	for p, set := range survey.Covered {

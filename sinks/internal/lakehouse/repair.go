@@ -141,8 +141,8 @@ func (r *repair) damage() []string {
 	if r.survey == nil {
 		return nil
 	}
-	all := slices.Concat(r.survey.Damage, DescribeLost("data file", r.lost), DescribeLost("deleted-keys file", r.lostKeys))
-	for _, text := range cmp.Or(r.survey.Keys, &Survey{}).Damage {
+	all := slices.Concat(r.survey.damage(), DescribeLost("data file", r.lost), DescribeLost("deleted-keys file", r.lostKeys))
+	for _, text := range cmp.Or(r.survey.Keys, &Survey{}).damage() {
 		all = append(all, "in the table of deleted keys, "+text)
 	}
 	if len(r.swapping) > 0 {
@@ -253,6 +253,9 @@ func (r *repair) describe(ctx context.Context, c *ability.Condition, prefix stri
 		}
 	}
 	r.describeMask(c, losses)
+	if err := r.describeOldRows(ctx, c); err != nil {
+		return err
+	}
 	add(&c.Losses, losses...)
 	add(&c.Damage, r.damage()...)
 	if r.foreignDelete != "" {
@@ -281,6 +284,28 @@ func (r *repair) describe(ctx context.Context, c *ability.Condition, prefix stri
 		c.Carried += rows
 	}
 	return r.check(ctx, c.Replace)
+}
+
+// describeOldRows adds the table's partitions to those lists of a condition that concern the rows older than raw.
+func (r *repair) describeOldRows(ctx context.Context, c *ability.Condition) error {
+	switch {
+	case r.unloadable != nil:
+		c.Gutted = append(c.Gutted, r.partitions...)
+		return nil
+	case r.survey == nil || !r.survey.Written && len(r.survey.Rows.Files) == 0 && len(r.survey.Covered) == 0:
+		c.Vacant = append(c.Vacant, r.partitions...)
+		return nil
+	case r.survey.Undone:
+		c.Undone = append(c.Undone, r.partitions...)
+	}
+	if len(r.lost) == 0 && !r.survey.Unlisted {
+		return nil
+	}
+	in, err := r.reach(ctx)
+	if err == nil && len(r.unreadableLosses(in)) > 0 {
+		c.Gutted = append(c.Gutted, r.partitions...)
+	}
+	return err
 }
 
 // forEach calls f for each repair, until it fails.
@@ -410,7 +435,7 @@ func (r *repair) mend(ctx context.Context) error {
 	if err := r.checkLosses(ctx, false); err != nil {
 		return err
 	}
-	if keys := r.survey.Keys; keys != nil && len(r.lostKeys)+len(keys.Damage) > 0 {
+	if keys := r.survey.Keys; keys != nil && len(r.lostKeys)+len(keys.damage()) > 0 {
 		if err := keys.Mend(ctx, r.lostKeys, false); err != nil {
 			return err
 		}

@@ -173,7 +173,7 @@ func (r *replacement) intact(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	for ; v != nil; v = v.Keys {
-		if lost, err := v.findLost(ctx, nil); len(lost)+len(v.Damage) > 0 || err != nil {
+		if lost, err := v.findLost(ctx, nil); len(lost)+len(v.damage()) > 0 || err != nil {
 			return false, err
 		}
 	}

@@ -44,6 +44,7 @@ type Survey struct {
 	MixesPartitions bool
 
 	Damage   []string // to its metadata
+	Undone   bool     // it was rolled back, and may have the rows that a Mend or Swap has replaced
 	Ruined   bool     // only a replacement can repair that, and the coverage may be incomplete
 	Unlisted bool     // the table has had files that Rows lacks
 	Shared   bool     // with Unlisted: other programs have committed to it
@@ -80,8 +81,16 @@ type Unloadable struct {
 
 func (*Unloadable) Error() string { return "the table's metadata file was deleted" }
 
-// Undone is the damage of a table that may have the rows which a Mend or Swap has replaced.
-const Undone = "the table was rolled back to before its last rebuild"
+// undone describes a table with Survey.Undone.
+const undone = "the table was rolled back to before its last rebuild"
+
+// damage returns Damage, and a clause for Undone.
+func (v *Survey) damage() []string {
+	if v.Undone {
+		return append(slices.Clip(v.Damage), undone)
+	}
+	return v.Damage
+}
 
 // maxProbed is the number of files up to which each one's footer is read. For more, a listing has to suffice.
 const maxProbed = 1000
