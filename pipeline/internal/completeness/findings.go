@@ -53,6 +53,7 @@ func (s *step) withdraw(ctx context.Context, h holds) {
 		if !h.damaged(t.name) {
 			if t.withdrawn { // the table has been repaired, so it is read at once
 				t.seenAt, t.polledAt = time.Time{}, time.Time{}
+				t.repaired = true
 			}
 			t.withdrawn = false
 			return false

@@ -41,6 +41,7 @@ type table struct {
 	storeFault, withdrawFault              string
 
 	withdrawn bool // this process has withdrawn the time since the table was found damaged
+	repaired  bool // its damage has ended; if it was created anew, it had no time to withdraw
 }
 
 // mostPending limits the cuts of a table that lags.
@@ -170,7 +171,7 @@ func (t *table) storeDue(p pace, now time.Time) (due, heartbeat bool) {
 	passed := func(interval time.Duration) bool {
 		return interval > 0 && t.confirmed.Time.Truncate(interval).After(t.seen.Stored)
 	}
-	if t.seen.Withdrawn && t.seen.Stored.IsZero() && !t.confirmed.Time.IsZero() { // the table has been repaired, and may be idle
+	if (t.seen.Withdrawn || t.repaired) && t.seen.Stored.IsZero() && !t.confirmed.Time.IsZero() { // the table has been repaired, and may be idle
 		return true, false
 	}
 	if !p.carried && !maps.Equal(t.confirmed.Needs, t.storedNeeds) && passed(storeEvery) {
