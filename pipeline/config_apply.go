@@ -59,7 +59,7 @@ func (s *Config) forApply() *apply.Config {
 	out.Keys = s.settingKeys()
 	out.RetainsFor = time.Duration(cmp.Or(s.Raw.Retain, s.Raw.RetainAtMost))
 	for _, c := range s.Sinks {
-		out.Sinks = append(out.Sinks, apply.SinkConfig{Name: c.Name, Label: c.DisplayName(), Kind: c.Kind, Place: c.place(), Options: c.Options, Replaced: s.replacedLists(&c),
+		out.Sinks = append(out.Sinks, apply.SinkConfig{Name: c.Name, Label: c.DisplayName(), Kind: c.Kind, Place: c.place(), Table: c.table(s.Name), Options: c.Options, Replaced: s.replacedLists(&c),
 			Queue: int64(c.Queue), MaxRecord: int64(c.MaxRecord), ExpectRowsFor: time.Duration(c.ExpectRowsFor)})
 	}
 	return out

@@ -107,22 +107,24 @@ func (s *Stream) notePending(ctx context.Context, o *openStream) (*change.Facts,
 	return f, nil
 }
 
-// warnOfLateSinks logs apply.Config.LateSinkWarning, because a node fills a new sink without a plan.
-func (s *Stream) warnOfLateSinks(ctx context.Context, o *openStream, f *change.Facts) {
+// warnOfLateSinks logs apply.Config.LateSinkWarning, and stores the doubt about a replica, because a node fills a new
+// sink without a plan.
+func (s *Stream) warnOfLateSinks(ctx context.Context, o *openStream, f *change.Facts) error {
 	var added []string
 	for _, k := range f.Sinks {
 		if len(k.Written) == 0 {
 			added = append(added, k.Name)
 		}
 	}
-	if len(added) == 0 || len(f.Forward.Written) == 0 || !s.cfg.Raw.Retains() { // without stored settings, all sinks look new
-		return
+	if len(added) == 0 || len(f.Forward.Written) == 0 || s.cfg.Sole() { // without stored settings, all sinks look new
+		return nil
 	}
 	r := apply.Reader{Config: s.cfg.forApply(), Bucket: o.bucket, Raw: o.raw}
 	extents, _ := r.Extents(ctx) // the partition's reader reports the error
 	if text := r.Config.LateSinkWarning(extents, added...); text != "" {
 		s.log.Warn("a new sink may lack older rows", "sinks", added, "reason", text)
 	}
+	return r.DoubtLateReplicas(ctx, extents, added...)
 }
 
 // recordSettings stores the settings and the place of each sink before it gets a row, unless they are known.
@@ -132,7 +134,7 @@ func (s *Stream) recordSettings(ctx context.Context, o *openStream) error {
 		err = s.warnOfNewReplicas(ctx, o, f.Sinks)
 	}
 	if err == nil {
-		s.warnOfLateSinks(ctx, o, f)
+		err = s.warnOfLateSinks(ctx, o, f)
 	}
 	if err == nil && !f.Forward.Loaded() {
 		err = s.cfg.forApply().Changes(o.bucket).Record(ctx, change.WholeStream, f.Forward.Settings)

@@ -2,23 +2,28 @@ package pipeline
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/internal/apply"
 	"github.com/stream-arrow/twgd/pipeline/internal/gaps"
 	"github.com/stream-arrow/twgd/pipeline/internal/missed"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
 // recordsMissed returns the lane.Options.Missed of a sink.
-func (s *Stream) recordsMissed(o *openStream, c *SinkConfig) func(context.Context, record.Partition, record.SpanSet, int64) error {
+func (s *Stream) recordsMissed(o *openStream, c *SinkConfig) func(context.Context, record.Partition, record.SpanSet, record.SpanSet, int64) error {
 	replica := sinks.KeepsLatest(c.Options)
 	if s.cfg.Sole() || !replica && s.cfg.whyNoTime(c) != "" {
 		return nil
 	}
 	var handled sync.Map // of record.SpanSet, by partition
-	return func(ctx context.Context, p record.Partition, covered record.SpanSet, firstInRaw int64) error {
-		offsets := missed.Offsets(covered, firstInRaw)
+	return func(ctx context.Context, p record.Partition, covered, noted record.SpanSet, firstInRaw int64) error {
+		if covered.Len() == 0 && noted.Len() > 0 {
+			return s.recordDropped(ctx, o, c, p, noted)
+		}
+		offsets := missed.Offsets(covered, noted, firstInRaw)
 		known, ok := handled.Load(p)
 		if offsets.Len() == 0 || ok && offsets.Difference(known.(record.SpanSet)).Len() == 0 {
 			return nil
@@ -42,4 +47,16 @@ func (s *Stream) recordsMissed(o *openStream, c *SinkConfig) func(context.Contex
 		}
 		return nil
 	}
+}
+
+// recordDropped stores what a table has lost for good, because it has none of its noted coverage any more.
+func (s *Stream) recordDropped(ctx context.Context, o *openStream, c *SinkConfig, p record.Partition, noted record.SpanSet) error {
+	r := apply.Reader{Config: s.cfg.forApply(), Bucket: o.bucket, Raw: o.raw}
+	offsets, err := r.RecordDropped(ctx, c.Name, o.sinks[slices.Index(s.cfg.SinkNames(), c.Name)], p, noted)
+	if offsets.Len() == 0 || err != nil {
+		return err
+	}
+	s.log.Error("a table lacks rows that raw no longer has; `twgd status` has the remedy", "sink", c.Name, "partition", p.String(), "offsets", offsets.String())
+	o.findings.Expect()
+	return o.findings.Sync(ctx)
 }

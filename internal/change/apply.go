@@ -24,7 +24,8 @@ type Hooks interface {
 	Begin(context.Context) error
 	// Declare stores the declared columns, and makes the nodes use them.
 	Declare(context.Context) error
-	// Finish writes the backlog of the sinks that were changed.
+	// Finish writes the backlog of the sinks that were changed. It then returns ErrIncomplete if a repair has found
+	// rows that it could not reach.
 	Finish(context.Context) error
 	Close() error
 }
@@ -74,10 +75,11 @@ func (p *Plan) afterReload(ctx context.Context) error {
 	if err := p.run(ctx, Sinks); err != nil {
 		return err
 	}
-	if err := p.Finish(ctx); err != nil {
+	err := p.Finish(ctx)
+	if err != nil && !errors.Is(err, ErrIncomplete) {
 		return err
 	}
-	return p.run(ctx, AfterSinks)
+	return errors.Join(err, p.run(ctx, AfterSinks))
 }
 
 func (p *Plan) run(ctx context.Context, phase Phase) (failures error) {

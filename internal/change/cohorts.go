@@ -23,6 +23,11 @@ type Cohorts struct {
 	List []Cohort `json:"list"`
 	// Mask is stored before a mask changes any row, and is removed when it has reached all of them.
 	Mask *BegunMask `json:"mask,omitempty"`
+
+	// Earlier has the cohorts from before each rebuild of an Iceberg or Delta table, which a rollback can bring back.
+	Earlier []Cohort `json:"earlier,omitempty"`
+	// Reverted has, by topic, the number of the first entry in the log of findings that follows the latest Revert.
+	Reverted map[string]int64 `json:"reverted,omitempty"`
 }
 
 // Cohort has the offsets whose rows may follow the same settings.
@@ -42,13 +47,17 @@ type BegunMask struct {
 //
 // Its id depends on the first offset of each partition. A later mask with the same settings has another id, because the
 // oldest rows no longer need it. If raw is restored to a state from before the mask, the id is the same again, and the
-// sink does not repeat the mask.
-func BeginMask(settings Settings, offsets Offsets) *BegunMask {
+// sink does not repeat the mask. A Revert changes the id, because a rollback leaves that of the undone mask in the table.
+func (c *Cohorts) BeginMask(settings Settings, offsets Offsets) *BegunMask {
 	firsts := map[string]int64{}
 	for path, spans := range offsets {
 		firsts[path] = spans[0].From
 	}
-	sum := sha256.Sum256(fmt.Appendln(nil, settings.Digest(), firsts)) // fmt sorts the keys
+	identity := fmt.Appendln(nil, settings.Digest(), firsts) // fmt sorts the keys
+	if len(c.Reverted) > 0 {
+		identity = fmt.Appendln(identity, c.Reverted)
+	}
+	sum := sha256.Sum256(identity)
 	id := int64(binary.BigEndian.Uint64(sum[:])>>1) | 1
 	return &BegunMask{ID: id, Cohort: Cohort{Settings: settings, Offsets: offsets}}
 }
@@ -126,6 +135,31 @@ func (c *Cohorts) Remove(p record.Partition, offsets record.SpanSet) {
 		cohort.Offsets.Add(p, rest)
 	}
 	c.List = slices.DeleteFunc(c.List, func(cohort Cohort) bool { return len(cohort.Offsets) == 0 })
+}
+
+// Remember adds the present cohorts of some partitions to Earlier.
+func (c *Cohorts) Remember(partitions []record.Partition) {
+	earlier := Cohorts{List: c.Earlier}
+	for _, cohort := range c.List {
+		for _, p := range partitions {
+			earlier.Add(cohort.Settings, p, cohort.Offsets.Of(p))
+		}
+	}
+	c.Earlier = earlier.List
+}
+
+// Revert gives the rows at some offsets their Earlier cohorts again. Those at the doubtful offsets may also still
+// follow their present ones. If a release before 0.7.0 has rebuilt the table, their earlier settings are unknown.
+func (c *Cohorts) Revert(p record.Partition, offsets, doubtful record.SpanSet) {
+	earlier := Cohorts{List: c.Earlier}
+	remembered := earlier.Of(p)
+	if remembered.Len() == 0 {
+		c.Add(Unknown(), p, offsets.Intersection(c.Of(p)))
+	}
+	c.Remove(p, offsets.Intersection(remembered).Difference(doubtful))
+	for _, cohort := range c.Earlier {
+		c.Add(cohort.Settings, p, cohort.Offsets.Of(p).Intersection(offsets))
+	}
 }
 
 // Convert notes that all rows have followed the edit of the chosen settings to their values in now.

@@ -23,6 +23,10 @@ func Decide(f *Facts, o *Options) []Step {
 			steps = append(steps, Step{Kind: Inspect, Sink: k.Name, Text: "cannot be inspected", Blocked: k.Unreachable})
 			continue
 		}
+		for _, t := range k.LeftOut {
+			steps = append(steps, Step{Kind: Inspect, Sink: k.Name, Phase: AfterSinks,
+				Text: "table " + t.Table + " cannot be inspected, and is left out", Reasons: []string{t.Reason}})
+		}
 		if !f.IsNew(k) { // otherwise the node that first writes it stores the period
 			steps = append(steps, f.expire(k)...)
 		}
@@ -200,7 +204,9 @@ func (k *Sink) describeEffects(s *Step) {
 // addRepairs adds the findings of audits, an interrupted rewrite, and the rewrites that others have asked for.
 func (f *Facts) addRepairs(s *Step, k *Sink) {
 	for _, found := range k.Findings {
-		s.Reasons = appendNew(s.Reasons, fmt.Sprintf("%s (%s)", KindOf(found.Kind).Symptom, found.Origin()))
+		if !k.LeftOut.Has(found.Topic) {
+			s.Reasons = appendNew(s.Reasons, fmt.Sprintf("%s (%s)", KindOf(found.Kind).Symptom, found.Origin()))
+		}
 	}
 	s.Spans = f.Requested(k)
 	if k.RestartsRewrite() {

@@ -91,11 +91,28 @@ type Destination struct {
 	Tables map[string]string
 	// Affected names those of the tables that the inspection would rewrite.
 	Affected []string
+	// LeftOut has the tables that cannot be inspected. The other fields describe only the rest.
+	LeftOut LeftOut
 
 	Effect   *Effect   // nil unless its edit was tried
 	Expiring *Expiring // nil unless a new or shorter period was tried
 	Masking  *Masking  // nil unless its edit masks the rows older than raw
 	Left     *Left     // the rows that do not follow the configuration after its step; nil if they were not counted
+}
+
+// Uninspected is a table that cannot be inspected.
+type Uninspected struct {
+	Table  string
+	Topics []string
+	Reason string
+}
+
+// LeftOut has the tables of a sink that a plan leaves out.
+type LeftOut []Uninspected
+
+// Has reports whether the table of a topic is left out.
+func (l LeftOut) Has(topic string) bool {
+	return slices.ContainsFunc(l, func(t Uninspected) bool { return slices.Contains(t.Topics, topic) })
 }
 
 // Edit sums up how the configuration differs from that of a sink's rows.

@@ -19,7 +19,7 @@ const (
 	Keep    = "keep"    // accept that the existing rows of a sink do not follow an edit
 	Fill    = "fill"    // write the records that a sink has never had
 	Expire  = "expire"  // store another period of a table sink's option retain, and delete the rows that are older
-	Inspect = "inspect" // always blocked: a destination cannot be examined
+	Inspect = "inspect" // blocked if a destination cannot be examined; for one of its tables, it only ends with ErrIncomplete
 )
 
 // Phase orders the steps of a stream.

@@ -48,6 +48,8 @@ func (t *Task) Steps(f *Facts) ([]Step, error) {
 	}
 	steps := slices.DeleteFunc(slices.Clone(t.Found), isRewrite)
 	switch s := f.rewrite(&k, edit, &Options{}); {
+	case len(k.LeftOut) > 0 && (asked || t.Repair && len(s.Reasons) == 0):
+		return nil, fmt.Errorf("table %s cannot be inspected: %s", k.LeftOut[0].Table, k.LeftOut[0].Reason)
 	case len(s.Reasons) == 0 || !asked && !t.Repair:
 	case s.Blocked != "":
 		return nil, fmt.Errorf("%s; then %w", s.Blocked, ErrNeedsUser)

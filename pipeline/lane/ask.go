@@ -268,17 +268,24 @@ func (l *Lane) Ask(ctx context.Context, p record.Partition) error {
 	l.mu.Lock()
 	c := l.coverageOf(p)
 	q, admitted := c.ask(connections, time.Now()), c.known && c.set.Len() == 0
+	isFirst, noted := !c.known, c.set.Clone()
 	var first int64 // of raw, from before the answer
 	if g := l.mu.progress[p]; g != nil {
 		first = g.raw.From
 	}
 	l.mu.Unlock()
 	set, err := l.readCoverage(ctx, p, admitted)
+	if err == nil && isFirst {
+		noted, err = l.notedEarlier(ctx, p)
+	}
 	if err == nil && l.opt.Missed != nil { // before the next commit, with which an ordered sink covers a hole
-		err = ofRanges(l.opt.Missed(ctx, p, set, first))
+		err = ofRanges(l.opt.Missed(ctx, p, set, noted, first))
 	}
 	l.mu.Lock()
 	if err == nil {
+		if isFirst && noted.Difference(set).Len() > 0 { // it has lost rows while no lane was watching
+			l.suspect(c.table)
+		}
 		l.takeAnswer(c, q, &set)
 		l.review(p)
 	} else {
@@ -289,4 +296,16 @@ func (l *Lane) Ask(ctx context.Context, p record.Partition) error {
 		l.publishCoverage(p)
 	}
 	return l.ofTable(err)
+}
+
+// notedEarlier returns the coverage that a table had before this lane asked. Its first answer replaces that note.
+func (l *Lane) notedEarlier(ctx context.Context, p record.Partition) (record.SpanSet, error) {
+	if l.opt.Noted == nil || l.opt.Ranges != nil || ability.Of(l.opt.Sink).Repairer == nil {
+		return record.SpanSet{}, nil
+	}
+	noted, err := l.opt.Noted(ctx, p)
+	if errors.Is(err, avrofile.ErrDamaged) { // the answer repairs the note
+		return record.SpanSet{}, nil
+	}
+	return noted, ofRanges(err)
 }

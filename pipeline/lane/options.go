@@ -52,7 +52,8 @@ type Options struct {
 	// Admit, if not nil, is asked before the sink gets its first rows of a partition. An error keeps them in raw.
 	Admit func(context.Context, record.Partition) error
 	// Missed, if set, gets the coverage that a table has reported, so that it can log the offsets before raw that the table lacks.
-	Missed func(ctx context.Context, p record.Partition, covered record.SpanSet, firstInRaw int64) error
+	// noted is the coverage that was known before.
+	Missed func(ctx context.Context, p record.Partition, covered, noted record.SpanSet, firstInRaw int64) error
 	// Suspect, if set, is told of a table that may be damaged, or of the whole sink by the empty name. It must not block.
 	Suspect func(table string)
 	// Gate holds the topics whose tables must first follow a migration of the source. It may be nil.

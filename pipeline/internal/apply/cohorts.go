@@ -79,7 +79,7 @@ func (r *rebuilder) tracksCohorts() bool { return !r.opt.KeepPlans && !r.opt.Mig
 // beginCohorts stores what the rows follow, before the pass changes any row or schedule.
 func (r *rebuilder) beginCohorts(ctx context.Context, found rebuild.Inspection) error {
 	if !r.tracksCohorts() {
-		return nil
+		return r.rememberCohorts(ctx, found)
 	}
 	if err := r.refuseBegunMask(ctx); err != nil {
 		return err
@@ -87,6 +87,9 @@ func (r *rebuilder) beginCohorts(ctx context.Context, found rebuild.Inspection) 
 	c, err := r.readCohorts(ctx)
 	if err != nil {
 		return err
+	}
+	if r.canRollBack() {
+		c.Remember(r.job.Partitions)
 	}
 	written, err := r.job.Written(ctx, found)
 	if err != nil {

@@ -101,6 +101,9 @@ func (s *Reader) withoutPlan(ctx context.Context, q Request, work func(context.C
 		return Result{}, err
 	}
 	err = work(ctx, a)
+	for _, text := range a.unreached {
+		a.result.problem("%s", text)
+	}
 	a.result.Complete = err == nil && len(a.result.causes) == 0
 	return a.result, err
 }

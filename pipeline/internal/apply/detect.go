@@ -83,16 +83,31 @@ func (s *Reader) lookForDamage(ctx context.Context, sink string, selected func(t
 	}
 	r.job.OnlyRepairs = true
 	var written int64
-	allOpen := true
-	for _, t := range r.inspectEach(ctx, tables, &d) {
+	allFilled := true
+	states, err := r.job.InspectTables(ctx, tables, nil)
+	if err != nil {
+		return d, err
+	}
+	for _, t := range states {
+		if t.Err != nil {
+			d.Unchecked = append(d.Unchecked, ReasonOf(t.Err))
+			continue
+		}
 		if t.Unfinished {
 			return Detection{Unchecked: []string{"an apply or a rebuild has not finished"}}, nil
 		}
-		d.add(&t, r.job, began)
+		if len(t.Undone) > 0 {
+			err = d.addRollback(ctx, &t, r.job, began)
+		} else {
+			d.add(&t, r.job, began)
+		}
+		if err != nil {
+			return d, err
+		}
 		written += t.Written
-		allOpen = allOpen && t.Opened
+		allFilled = allFilled && t.Opened && len(t.Damage) == 0 // a table that its lane is refilling may be empty
 	}
-	if allOpen && written > 0 && len(d.Found)+len(d.Unchecked) == 0 {
+	if allFilled && written > 0 && len(d.Found)+len(d.Unchecked) == 0 {
 		suspicion, err := r.only(tables).suspectEmptiness(ctx, written)
 		d.Suspect = d.Suspect || suspicion != ""
 		if err != nil {
@@ -113,20 +128,6 @@ func (r *rebuilder) selectTables(selected func(topic string) bool) []rebuild.Tab
 		tables[0].Partitions = slices.DeleteFunc(tables[0].Partitions, func(p record.Partition) bool { return !isSelected(p) })
 	}
 	return slices.DeleteFunc(tables, func(t rebuild.Table) bool { return !slices.ContainsFunc(t.Partitions, isSelected) })
-}
-
-// inspectEach returns the states of the tables that can be inspected, and notes the others in d.
-func (r *rebuilder) inspectEach(ctx context.Context, tables []rebuild.Table, d *Detection) (states []rebuild.TableState) {
-	states, err := r.job.InspectTables(ctx, tables, nil)
-	switch {
-	case err == nil:
-		return states
-	case len(tables) == 1 || ctx.Err() != nil:
-		d.Unchecked = append(d.Unchecked, ReasonOf(err))
-		return nil
-	}
-	half := len(tables) / 2
-	return append(r.inspectEach(ctx, tables[:half], d), r.inspectEach(ctx, tables[half:], d)...)
 }
 
 // add adds the damage of a table. Offsets that a table merely lacks are none, because its lane writes them again.
@@ -157,4 +158,20 @@ func (d *Detection) add(t *rebuild.TableState, j *rebuild.Job, began time.Time) 
 		d.Details = append(d.Details, t.Damage...)
 		d.topics = append(d.topics, record.TopicNames(t.Partitions)...)
 	}
+}
+
+// addRollback adds the damage of a table whose last rebuild was undone. Each finding has the offsets that raw has now,
+// because the table's lane may write those again, and their rows then follow the configuration.
+func (d *Detection) addRollback(ctx context.Context, t *rebuild.TableState, j *rebuild.Job, began time.Time) error {
+	for _, p := range t.Undone {
+		head, err := j.Raw.Head(ctx, p)
+		if err != nil {
+			return err
+		}
+		d.Found = append(d.Found, change.Finding{Kind: change.RolledBack, Sink: j.Name, Topic: p.Topic, Partition: &p.Number,
+			Span: &record.Span{From: head.Genesis, To: head.Next}, Depth: change.Unprovable, Detector: change.AnInspection, At: began})
+	}
+	d.Details = append(d.Details, t.Damage...)
+	d.topics = append(d.topics, record.TopicNames(t.Undone)...)
+	return nil
 }

@@ -76,7 +76,7 @@ func (r *rebuilder) oldestID(ctx context.Context, p record.Partition, except rec
 
 // inspectEmptiness notices a table that has its coverage, although it was emptied.
 func (r *rebuilder) inspectEmptiness(ctx context.Context, found *rebuild.Inspection) error {
-	if r.job.Tables != nil { // inspectGroups has looked at the whole sink
+	if r.job.Tables != nil && len(r.leftOut) == 0 { // inspectGroups has looked at the whole sink
 		return nil
 	}
 	if len(found.Damage) > 0 || r.job.Goal.Verify && r.job.Spans == nil && !found.Unfinished { // all rows are written anyway
@@ -88,6 +88,7 @@ func (r *rebuilder) inspectEmptiness(ctx context.Context, found *rebuild.Inspect
 	}
 	if r.Config.Emptied(ctx, r.Reader, r.sink.Name) {
 		found.Damage, found.Unsound, found.Offsets = []string{damage}, true, found.Written
+		found.Emptied = true
 	}
 	return ctx.Err()
 }
@@ -95,7 +96,7 @@ func (r *rebuilder) inspectEmptiness(ctx context.Context, found *rebuild.Inspect
 // suspectEmptiness describes the damage that an audit would have to confirm, or returns "". The sink has written this
 // number of offsets.
 func (r *rebuilder) suspectEmptiness(ctx context.Context, written int64) (string, error) {
-	empty, err := r.HasNoRows(ctx, r.job.Sink)
+	empty, err := r.hasNoRowsOf(ctx, r.job.Sink, r.partitions)
 	switch {
 	case ability.Of(r.job.Sink).BulkRewriter != nil && sinks.KindOf(err) == sinks.Blocked && !errors.Is(err, objstore.ErrPermission):
 		return "", nil // the table has a corrupt data file, which a rewrite replaces
@@ -115,12 +116,23 @@ func (r *rebuilder) suspectEmptiness(ctx context.Context, written int64) (string
 
 // HasNoRows reports whether an open sink is empty. It returns false for one that cannot be read back.
 func (s *Reader) HasNoRows(ctx context.Context, sink sinks.Sink) (bool, error) {
-	if ability.Of(sink).RowReader == nil {
-		return false, nil
-	}
 	partitions, err := s.Raw.Partitions(ctx)
 	if err != nil {
 		return false, err
+	}
+	return s.hasNoRowsOf(ctx, sink, partitions)
+}
+
+// hasNoRowsOf is HasNoRows for the tables of some partitions.
+func (s *Reader) hasNoRowsOf(ctx context.Context, sink sinks.Sink, partitions []record.Partition) (bool, error) {
+	if ability.Of(sink).RowReader == nil {
+		return false, nil
+	}
+	if ability.Of(sink).Spot != nil { // a filter may leave single folders without a file
+		var err error
+		if partitions, err = s.Raw.Partitions(ctx); err != nil {
+			return false, err
+		}
 	}
 	for _, p := range partitions {
 		head, err := s.Raw.Head(ctx, p)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
@@ -29,6 +30,7 @@ type executor struct {
 	policy
 	revisions map[string]revision // of the sinks to which it applies them
 	unfilled  []string            // sinks that were changed, and may have a backlog
+	unreached []string            // the findings that repairs have stored about old rows, with their remedies
 	result    Result              // of all steps so far
 
 	settleForward func(context.Context) error // stores the Forward settings; nil unless it is the plan of a user
@@ -56,6 +58,9 @@ func (a *executor) sink(name string) *change.Sink {
 
 func (a *executor) Begin(ctx context.Context) error {
 	if err := a.noteUndeclared(ctx); err != nil {
+		return err
+	}
+	if err := a.doubtNewReplicas(ctx); err != nil {
 		return err
 	}
 	for _, s := range a.steps {
@@ -142,10 +147,13 @@ func (a *executor) alterTables(ctx context.Context) error {
 func (a *executor) Finish(ctx context.Context) error {
 	defer a.opt.Nodes.SyncCounts(ctx)
 	err := a.fill(ctx, a.unfilled)
-	if err != nil || a.settleForward == nil {
-		return err
+	if err == nil && a.settleForward != nil {
+		err = a.settleForward(ctx)
 	}
-	return a.settleForward(ctx)
+	if err == nil && len(a.unreached) > 0 {
+		err = fmt.Errorf("%w: %s", change.ErrIncomplete, strings.Join(a.unreached, "\n"))
+	}
+	return err
 }
 
 func (a *executor) run(ctx context.Context, s *change.Step) (outcome string, err error) {
@@ -165,6 +173,8 @@ func (a *executor) run(ctx context.Context, s *change.Step) (outcome string, err
 		outcome, err = "existing rows were left as they are", a.keep(ctx, a.sink(s.Sink), s.Edit)
 	case change.Fill:
 		outcome, err = plural.Count(s.Records, "record")+" loaded", a.fill(ctx, []string{s.Sink})
+	case change.Inspect:
+		err = fmt.Errorf("%w: %s: %s", change.ErrIncomplete, s.Text, strings.Join(s.Reasons, "; "))
 	case change.Expire:
 		return a.expire(ctx, a.sink(s.Sink))
 	case change.Retype, revisionKind: // Declare has done these
@@ -246,7 +256,7 @@ func (a *executor) rewrite(ctx context.Context, s *change.Step) (outcome string,
 		err = permit.Confirm(ctx, a.Config.Name)
 	}
 	if err == nil {
-		err = a.endFindings(ctx, s.Sink, known, result.rewritten(p.accepted))
+		err = a.endFindings(ctx, s.Sink, known, &result, p.accepted)
 	}
 	if err != nil {
 		err = errors.Join(err, a.reportIfOvertaken(ctx, s.Sink))
@@ -254,11 +264,18 @@ func (a *executor) rewrite(ctx context.Context, s *change.Step) (outcome string,
 	if errors.Is(err, ability.ErrLoss) && a.direct == nil {
 		err = fmt.Errorf("%w: %w", change.ErrIncomplete, err)
 	}
+	for _, t := range result.leftOut {
+		if !a.sink(s.Sink).LeftOut.Has(t.Topics[0]) { // otherwise it has a step of its own
+			result.problem("table %s was left out: %s", t.Table, t.Reason)
+		}
+	}
 	a.result.add(result)
 	outcome = result.outcome(p.accepted)
 	problems := result.causes.Without(p.accepted)
+	unreached := a.describeUnreached(s.Sink, result.unreached)
+	a.unreached = append(a.unreached, unreached...)
 	if len(problems) > 0 && a.direct == nil { // the other commands list them in their result
-		err = errors.Join(err, fmt.Errorf("%w: %s", change.ErrIncomplete, problems))
+		err = errors.Join(err, fmt.Errorf("%w: %s", change.ErrIncomplete, strings.Join(append(unreached, problems.String()), "\n")))
 	}
 	if len(problems) > 0 && a.direct != nil && result.left.KeepsValues() {
 		a.result.Problems = append(a.result.Problems, "sink "+s.Sink+": "+result.left.String())
@@ -272,6 +289,9 @@ func (a *executor) rewrite(ctx context.Context, s *change.Step) (outcome string,
 	if p.settles {
 		k := a.sink(s.Sink)
 		remains := p.remains(k.Remains, s.Edit, result)
+		if slices.ContainsFunc(result.unreached, func(f change.Finding) bool { return f.Kind == change.Unmasked }) {
+			remains = remains.With([]string{undoneEdit})
+		}
 		s.Left = ""
 		if len(remains.Edits) > 0 {
 			s.Left = result.left.String()

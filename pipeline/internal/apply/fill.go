@@ -71,7 +71,7 @@ func (a *executor) backlog(ctx context.Context, names []string) (total int64, er
 		want[p] = span.Intersect(a.facts.Raw[p])
 	}
 	for _, name := range names {
-		n, failed := r.lacks(ctx, slices.Index(a.Config.sinkNames(), name), want)
+		n, failed := r.lacks(ctx, slices.Index(a.Config.sinkNames(), name), inspectedExtents(want, a.sink(name)))
 		total, err = total+n, errors.Join(err, failed)
 	}
 	return total, err
@@ -85,20 +85,29 @@ func (a *executor) fill(ctx context.Context, names []string) error {
 	if n, err := a.backlog(ctx, names); n == 0 || err != nil {
 		return err
 	}
-	if !a.opt.Nodes.Running {
-		return a.Config.RunLanes(ctx, names, a.opt, func(look Backlog) error { return a.awaitFill(ctx, names, look) })
-	}
-	if err := a.opt.Nodes.Reopen(ctx); err != nil { // closes open files, and ends the backoff of blocked sinks
-		return err
-	}
-	err := a.awaitFill(ctx, names, func(map[record.Partition]record.Span) (s stall.Sample, done bool) {
+	leavesOut := slices.ContainsFunc(names, func(name string) bool { return len(a.sink(name).LeftOut) > 0 })
+	lookAtTables := func(map[record.Partition]record.Span) (s stall.Sample, done bool) {
 		var err error
 		if s.Pending, err = a.backlog(ctx, names); err != nil {
 			s.Waiting = ReasonOf(err)
 		}
-		s.Blocked = a.opt.Nodes.Blocked(ctx, names)
+		if !leavesOut { // a table that is left out may be what blocks its sink
+			s.Blocked = a.opt.Nodes.Blocked(ctx, names)
+		}
 		return s, s.Pending == 0 && err == nil
-	})
+	}
+	if !a.opt.Nodes.Running {
+		return a.Config.RunLanes(ctx, names, a.opt, func(lookAtLanes Backlog) error {
+			if leavesOut { // the lanes would never finish
+				return a.awaitFill(ctx, names, lookAtTables)
+			}
+			return a.awaitFill(ctx, names, lookAtLanes)
+		})
+	}
+	if err := a.opt.Nodes.Reopen(ctx); err != nil { // closes open files, and ends the backoff of blocked sinks
+		return err
+	}
+	err := a.awaitFill(ctx, names, lookAtTables)
 	if err != nil && ctx.Err() == nil {
 		return fmt.Errorf("the nodes have not written the latest records (see `twgd status`): %w", err)
 	}

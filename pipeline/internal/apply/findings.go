@@ -22,11 +22,15 @@ func (s *Config) Findings(bucket objstore.Bucket) standing.Store {
 
 // Standing reads what is known to be wrong with the stream's tables.
 func (s *Config) Standing(ctx context.Context, bucket objstore.Bucket) (findings.Standing, error) {
-	var markers *gaps.Store
-	if s.MarksGaps {
-		markers = &gaps.Store{Bucket: bucket, Stream: s.Name}
+	return findings.Load(ctx, s.Findings(bucket), s.markers(bucket))
+}
+
+// markers returns nil unless the stream's losses of records have markers.
+func (s *Config) markers(bucket objstore.Bucket) *gaps.Store {
+	if !s.MarksGaps {
+		return nil
 	}
-	return findings.Load(ctx, s.Findings(bucket), markers)
+	return &gaps.Store{Bucket: bucket, Stream: s.Name}
 }
 
 // addFindings gives each sink the findings that a rewrite repairs.
@@ -43,15 +47,35 @@ func (s *Reader) addFindings(ctx context.Context, f *change.Facts) error {
 func (a *executor) describeFindings(ctx context.Context) (all []change.Report, _ error) {
 	known, err := a.Config.Standing(ctx, a.Bucket)
 	for i, c := range a.Config.Sinks {
-		names := findings.Names{Stream: a.Config.Label, Sink: c.Label, TableOf: func(topic string) string {
-			if i < len(a.facts.Sinks) { // a preliminary plan has no facts about them
-				return a.facts.Sinks[i].Tables[topic]
-			}
-			return ""
-		}}
-		all = append(all, known.OfSink(c.Name, verdicts.Verdict{}).Describe(names)...)
+		all = append(all, known.OfSink(c.Name, verdicts.Verdict{}).Describe(a.namesOf(i))...)
 	}
 	return findings.Merge(all), err
+}
+
+// namesOf returns what reports call sink i and its tables.
+func (a *executor) namesOf(i int) findings.Names {
+	return findings.Names{Stream: a.Config.Label, Sink: a.Config.Sinks[i].Label, TableOf: func(topic string) string {
+		if i < len(a.facts.Sinks) { // a preliminary plan has no facts about them
+			return a.facts.Sinks[i].Tables[topic]
+		}
+		return ""
+	}}
+}
+
+// describeUnreached describes the findings that a repair has stored, with their remedies.
+func (a *executor) describeUnreached(sink string, found findings.List) (texts []string) {
+	for _, report := range found.Describe(a.namesOf(slices.Index(a.Config.sinkNames(), sink))) {
+		texts = append(texts, report.String())
+	}
+	return texts
+}
+
+func (s *Reader) recordFindings(ctx context.Context, found []change.Finding) error {
+	if len(found) == 0 {
+		return nil
+	}
+	_, err := s.Config.Findings(s.Bucket).Record(ctx, standing.Check{Found: found})
+	return err
 }
 
 // finishedJob is a job that has run to its end.
@@ -61,10 +85,14 @@ type finishedJob struct {
 }
 
 func (r *rebuilder) finishedJob() finishedJob {
-	if r.job.Spans == nil {
-		return finishedJob{rebuild.AllOffsets(r.job.Partitions), r.result.causes}
+	problems := slices.Clone(r.result.causes)
+	if r.job.Ranges == nil { // unlike a file, a table gets all rows of raw even if it also has older ones
+		problems = slices.DeleteFunc(problems, func(p change.Problem) bool { return p.Kind == change.Expired })
 	}
-	return finishedJob{r.job.Spans, r.result.causes}
+	if r.job.Spans == nil {
+		return finishedJob{rebuild.AllOffsets(r.job.Partitions), problems}
+	}
+	return finishedJob{r.job.Spans, problems}
 }
 
 // rewritten returns the offsets of the jobs that have had no other problems than the accepted ones.
@@ -84,11 +112,15 @@ func (r *Result) rewritten(accepted change.Problems) change.Spans {
 }
 
 // endFindings removes the findings that were known before a rewrite began, and all of whose offsets it has written.
-func (a *executor) endFindings(ctx context.Context, sink string, known standing.State, rewritten change.Spans) error {
-	k := a.sink(sink)
+// Unmasked rows are repaired once all rows follow the configuration.
+func (a *executor) endFindings(ctx context.Context, sink string, known standing.State, result *Result, accepted change.Problems) error {
+	k, rewritten := a.sink(sink), result.rewritten(accepted)
 	repaired := slices.DeleteFunc(known.Repairable(sink), func(f change.Finding) bool {
 		return a.facts.Raw == nil || !a.facts.Repairs(k, rewritten, f)
 	})
+	if result.left != nil && result.left.Rows == 0 && len(result.unreached) == 0 {
+		repaired = append(repaired, slices.DeleteFunc(known.Open(), func(f change.Finding) bool { return f.Kind != change.Unmasked || f.Sink != sink })...)
+	}
 	if len(repaired) == 0 {
 		return nil
 	}

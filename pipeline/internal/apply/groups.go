@@ -89,8 +89,15 @@ func (r *rebuilder) inspectGroups(ctx context.Context) (rebuild.Inspection, erro
 		return r.addGroup(ctx, r.only(slices.DeleteFunc(tables, func(t rebuild.Table) bool { return t.Name != name })))
 	}
 	states, err := j.InspectTables(ctx, tables, r.opt.Columns)
+	if err == nil {
+		states, err = r.leaveOut(states)
+	}
 	if err != nil {
 		return rebuild.Inspection{}, err
+	}
+	inspected := r
+	if len(r.leftOut) > 0 {
+		inspected = r.only(tablesOf(states))
 	}
 	sum := rebuild.Inspection{Supported: true, Unfinished: states[0].Unfinished, Opened: true}
 	byNeed := map[need][]rebuild.TableState{}
@@ -103,21 +110,21 @@ func (r *rebuilder) inspectGroups(ctx context.Context) (rebuild.Inspection, erro
 		sum.Written += t.Written
 		sum.Older = sum.Older || t.Older && n != needsNothing
 	}
-	if sum.Unfinished && len(byNeed[needsNothing]) == len(states) { // its partitions are gone, and a job has to end it
+	if sum.Unfinished && len(byNeed[needsNothing]) == len(tables) { // its partitions are gone, and a job has to end it
 		return r.addGroup(ctx, r)
 	}
 	if sum.Opened && !damaged {
-		if suspicion, err := r.suspectEmptiness(ctx, sum.Written); err != nil {
+		if suspicion, err := inspected.suspectEmptiness(ctx, sum.Written); err != nil {
 			return sum, err
 		} else if suspicion != "" {
-			return r.addGroup(ctx, r)
+			return r.addGroup(ctx, inspected)
 		}
 	}
 	for n := range needsNothing {
 		if len(byNeed[n]) == 0 {
 			continue
 		}
-		found, err := r.addGroup(ctx, r.forNeed(n, byNeed[n], len(states)))
+		found, err := r.addGroup(ctx, r.forNeed(n, byNeed[n], len(tables)))
 		addInspection(&sum, found)
 		if err != nil {
 			return sum, err
@@ -147,10 +154,9 @@ func (r *rebuilder) only(tables []rebuild.Table) *rebuilder {
 
 // forNeed returns the rebuilder for the tables with one need. The sink has this total of tables.
 func (r *rebuilder) forNeed(n need, states []rebuild.TableState, total int) *rebuilder {
-	var tables []rebuild.Table
+	tables := tablesOf(states)
 	spans := rebuild.Offsets{}
 	for _, t := range states {
-		tables = append(tables, t.Table)
 		for _, p := range t.Partitions {
 			set := r.opt.Spans[p].Clone()
 			set.Union(t.Wanted[p])

@@ -43,7 +43,7 @@ func (r *rebuilder) preview(ctx context.Context) (found rebuild.Inspection, err 
 	}
 	found, err = r.inspect(ctx)
 	if found.Opened && err == nil {
-		found.Covered, err = r.job.Coverage(ctx)
+		found.Covered, err = r.inspectedCoverage(ctx)
 	}
 	if sinks.KindOf(err) == sinks.Blocked || errors.As(err, new(*change.RequestError)) {
 		found.Supported, found.Refusal, err = r.job.Supported(), err.Error(), nil
@@ -62,7 +62,8 @@ type rebuilder struct {
 	erasures   rowstate.Erasures  // before raw was first read
 	derived    Tables
 	job        *rebuild.Job
-	groups     []group // the jobs that the sink needs; set by inspect
+	groups     []group        // the jobs that the sink needs; set by inspect
+	leftOut    change.LeftOut // the tables that inspect could not examine
 
 	formerTable bool            // the sink has rows of a derived table, and no longer takes one
 	otherQuery  bool            // some rows have another plan than the configured one
@@ -70,8 +71,9 @@ type rebuilder struct {
 	manual      change.Problems // changes of types that are left to a table's owner
 	migrating   []string        // topics that are left out
 	replanned   rebuild.Offsets
-	unmaskable  string // why reachOldRows has not masked the rows older than raw, if it has tried
-	maskedRows  int64  // the number of those rows, if it has given the job a mask
+	unmaskable  string          // why reachOldRows has not masked the rows older than raw, if it has tried
+	maskedRows  int64           // the number of those rows, if it has given the job a mask
+	lostRows    rebuild.Offsets // older than raw, whose loss the job has recorded
 	result      Result
 }
 

@@ -172,7 +172,7 @@ func (r *rebuilder) beginMask(ctx context.Context, c *change.Cohorts, written re
 				offsets.Add(p, set.Intersection(written[p]))
 			}
 		}
-		c.Mask = change.BeginMask(r.settings(), offsets)
+		c.Mask = c.BeginMask(r.settings(), offsets)
 	}
 	mask.ID = c.Mask.ID
 	for _, masked := range mask.Columns {

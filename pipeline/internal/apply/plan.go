@@ -265,11 +265,11 @@ func (s *Reader) readDestination(ctx context.Context, stored *Reader, f *change.
 		}
 	}
 	if in.Opened {
-		for p, span := range f.Raw {
+		for p, span := range inspectedExtents(f.Raw, k) {
 			k.Lacks += span.Len() - in.Covered[p].Within(span).Len()
 		}
 	} else {
-		k.Lacks, err = s.lacks(ctx, i, f.Raw)
+		k.Lacks, err = s.lacks(ctx, i, inspectedExtents(f.Raw, k))
 	}
 	k.Stuck = k.Lacks > 0 && o.Task == nil && o.Nodes.Running && o.Nodes.Blocked(ctx, []string{k.Name}) != ""
 	if explained := edit.Pending() || edit.Rekeyed || len(edit.Retyped) > 0 || in.Unfinished || in.Refusal != "" || len(slices.Concat(in.Damage, in.Changes))+len(k.Findings) > 0; explained {
@@ -310,7 +310,7 @@ func (s *Reader) describeDestination(ctx context.Context, k *change.Sink, q Requ
 	}
 	k.Destination = change.Destination{AppendOnly: !in.Supported, Paused: k.Paused, Damage: in.Damage, Changes: in.Changes, Losses: in.Losses,
 		Obstacles: in.Obstacles, Refusal: in.Refusal, Unfinished: in.Unfinished, Offsets: in.Offsets, Chores: in.Chores, Notes: in.Notes, Older: in.Older,
-		Tables: r.tableNames(), Affected: r.affectedTables()}
+		Tables: r.tableNames(), Affected: r.affectedTables(), LeftOut: r.leftOut}
 	return r, in, nil
 }
 

@@ -27,6 +27,7 @@ func (s *Reader) rebuildSink(ctx context.Context, sink string, q Request) (Resul
 		err = q.admit(r.sink, found, &r.result)
 	}
 	result := r.result
+	result.leftOut = r.leftOut
 	for i := 0; i < len(r.groups) && err == nil; i++ {
 		g := r.groups[i]
 		err = g.run(ctx, g.found)
@@ -83,6 +84,11 @@ func (r *rebuilder) run(ctx context.Context, found rebuild.Inspection) (err erro
 	if err := r.confirmPlan(ctx); err != nil {
 		return err
 	}
+	if r.acceptsLoss() {
+		if err := r.acceptLostRows(ctx); err != nil {
+			return err
+		}
+	}
 	for _, p := range r.manual {
 		r.result.Problems = append(r.result.Problems, "sink "+r.sink.Name+": "+p.Text)
 		r.result.causes = append(r.result.causes, p)
@@ -105,6 +111,12 @@ func (r *rebuilder) prepare(ctx context.Context, found rebuild.Inspection) error
 		if err := r.opt.Reopen(ctx); err != nil {
 			return err
 		}
+	}
+	if err := r.recordLostRows(ctx, found); err != nil {
+		return err
+	}
+	if err := r.recordRollback(ctx, found); err != nil {
+		return err
 	}
 	if err := r.beginCohorts(ctx, found); err != nil {
 		return err
@@ -286,8 +298,7 @@ func (r *rebuilder) noteRewrite(ctx context.Context, running bool) error {
 		rewrite.Offsets = rebuild.AllOffsets(r.job.Partitions)
 	}
 	for _, done := range r.result.Sinks {
-		accepted := r.opt.AllowLoss && r.opt.Partial && r.job.Spans == nil && r.job.CoversSink()
-		rewrite.Lossy = rewrite.Lossy || accepted || len(done.Discarded) > 0
+		rewrite.Lossy = rewrite.Lossy || r.acceptsLoss() || len(done.Discarded) > 0
 	}
 	return proof.Store{Bucket: r.Bucket, Stream: r.Config.Name}.NoteRewrite(ctx, r.sink.Name, rewrite)
 }

@@ -107,9 +107,11 @@ type Result struct {
 	older  bool            // the sink of one pass may still have rows that are older than raw
 	left   *change.Left    // its rows that do not follow the configuration; nil if the pass has not counted them
 	// followed means that the pass has found no obstacle in the rows older than raw, because of rebuild.Job.OldRowsFollow.
-	followed bool
-	finished []finishedJob
-	masked   string // describes the mask that the pass has applied, if any
+	followed  bool
+	finished  []finishedJob
+	unreached []change.Finding // about rows older than raw; the pass has stored them, and cannot repair them
+	leftOut   change.LeftOut   // the tables that the pass could not inspect
+	masked    string           // describes the mask that the pass has applied, if any
 }
 
 func (r *Result) problem(format string, args ...any) {
@@ -125,6 +127,7 @@ func (r *Result) add(more Result) {
 	r.Sinks = append(r.Sinks, more.Sinks...)
 	r.Problems = append(r.Problems, more.Problems...)
 	r.causes = append(r.causes, more.causes...)
+	r.unreached = append(r.unreached, more.unreached...)
 	r.older = r.older || more.older
 }
 

@@ -2,12 +2,16 @@ package apply
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/table/tabledef"
+	"github.com/stream-arrow/twgd/pipeline/internal/proof"
 	"github.com/stream-arrow/twgd/pipeline/internal/unresolved"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -94,4 +98,57 @@ func (s *Reader) ExpiredRejects(ctx context.Context, i int, all map[record.Parti
 		expired[p] = open.Within(record.Span{To: max(head.Genesis, floors.Floor(p))})
 	}
 	return expired, nil
+}
+
+// deletedBefore returns the offsets of a partition that raw has once had, up to end, which raw begins at or after.
+// A partition can also begin after offset 0 without any retention.
+func (s *Reader) deletedBefore(ctx context.Context, p record.Partition, end int64) (record.Span, error) {
+	if end == 0 {
+		return record.Span{}, nil
+	}
+	starts, err := s.Raw.FirstOffsets(ctx)
+	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
+		return record.Span{}, err
+	}
+	start, known := starts[p]
+	_, copies := s.Config.Source.(tabledef.Source) // whose offsets begin at 0
+	if known || copies || s.Config.Retains {
+		return record.Span{From: min(start, end), To: end}, nil
+	}
+	counts, err := proof.Store{Bucket: s.Bucket, Stream: s.Config.Name}.Counts(ctx, p)
+	if len(counts) == 0 {
+		return record.Span{}, err
+	}
+	return record.Span{From: min(counts[0].From, end), To: end}, err
+}
+
+// DoubtLateReplicas stores a doubt about each replica among the added sinks that has a LateSinkWarning.
+func (s *Reader) DoubtLateReplicas(ctx context.Context, raw map[record.Partition]record.Span, added ...string) error {
+	var found []change.Finding
+	for _, c := range s.Config.Sinks {
+		if !slices.Contains(added, c.Name) || !sinks.KeepsLatest(c.Options) || s.Config.LateSinkWarning(raw, c.Name) == "" {
+			continue
+		}
+		for _, p := range slices.SortedFunc(maps.Keys(raw), record.Partition.Compare) {
+			deleted, err := s.deletedBefore(ctx, p, raw[p].From)
+			if err != nil {
+				return err
+			}
+			if !deleted.Empty() {
+				found = append(found, aboutOldRows(change.StartedLate, c.Name, p, deleted))
+			}
+		}
+	}
+	return s.recordFindings(ctx, found)
+}
+
+// doubtNewReplicas is DoubtLateReplicas for the sinks that a plan fills for the first time.
+func (a *executor) doubtNewReplicas(ctx context.Context) error {
+	var added []string
+	for _, s := range a.steps {
+		if (s.Kind == change.Fill || s.Kind == change.Rewrite) && len(a.sink(s.Sink).Written) == 0 && a.facts.IsNew(a.sink(s.Sink)) {
+			added = append(added, s.Sink)
+		}
+	}
+	return a.DoubtLateReplicas(ctx, a.facts.Raw, added...)
 }

@@ -49,6 +49,7 @@ type SinkConfig struct {
 	Name, Kind       string
 	Label            string // its name for people
 	Place            string // its directory or bucket, if it has one
+	Table            string // the name of its table, if it has no Place
 	Options          sinks.Config
 	Replaced         replaced.Names // see rebuild.Job
 	Queue, MaxRecord int64

@@ -10,10 +10,11 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 )
 
-// Offsets returns the offsets that a sink lacks between its own first one and the first one in raw.
-func Offsets(covered record.SpanSet, firstInRaw int64) record.SpanSet {
+// Offsets returns the offsets that a sink lacks between its own first one and the first one in raw. A table without
+// coverage lacks all that it was noted to have before raw, because it was dropped.
+func Offsets(covered, noted record.SpanSet, firstInRaw int64) record.SpanSet {
 	if covered.Len() == 0 {
-		return record.SpanSet{}
+		return noted.Within(record.Span{To: firstInRaw})
 	}
 	return record.NewSpanSet(record.Span{From: covered.Spans()[0].From, To: firstInRaw}).Difference(covered)
 }

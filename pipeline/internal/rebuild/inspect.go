@@ -13,6 +13,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/process/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/text/plural"
+	"github.com/stream-arrow/twgd/pipeline/internal/missed"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -28,6 +29,7 @@ type Inspection struct {
 	Written int64   // offsets in raw that the sink has written
 	Missing Offsets // that the sink has written, and no longer covers
 	Unsound bool    // there is other damage, which may affect any row
+	Emptied bool    // that damage is the loss of all rows, or of the oldest ones
 	Opened  bool    // the sink is an open table
 	Older   bool    // it has written offsets that raw no longer has
 }
@@ -164,6 +166,17 @@ func (j *Job) Written(ctx context.Context, found Inspection) (_ Offsets, err err
 		return nil
 	})
 	return all, err
+}
+
+// WrittenBeforeRaw returns the offsets of a partition that the sink is known to have written, and that precede raw.
+func (j *Job) WrittenBeforeRaw(ctx context.Context, p record.Partition, found Inspection) (record.SpanSet, error) {
+	written, err := j.noted(ctx, p)
+	if err != nil {
+		return written, err
+	}
+	written.Union(found.Covered[p])
+	head, err := j.Raw.Head(ctx, p)
+	return missed.Offsets(record.SpanSet{}, written, head.Genesis), err
 }
 
 // noted is empty for a table that cannot be repaired.

@@ -45,5 +45,5 @@ func (r *run) missedOffsets(ctx context.Context, coverage coverageFunc, p record
 	} else if err != nil && !errors.Is(err, sinks.ErrNotCreated) {
 		return record.SpanSet{}, err
 	}
-	return missed.Offsets(covered, head.Genesis), nil
+	return missed.Offsets(covered, record.SpanSet{}, head.Genesis), nil // a dropped table has a finding instead
 }

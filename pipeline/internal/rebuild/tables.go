@@ -78,10 +78,12 @@ type TableState struct {
 	Inspection
 	// Wanted has the offsets of an unfinished rebuild. It is empty if that did not include the table.
 	Wanted Offsets
+	// Err says why the table could not be inspected. A table that is blocked has a Refusal instead.
+	Err error
 }
 
 // InspectTables examines each table of a job for all topics on its own, without reading rows. It asks each whether it
-// lacks the sought fields. A table that is blocked gets a refusal.
+// lacks the sought fields. The failure of one table does not stop the inspection of the others.
 func (j *Job) InspectTables(ctx context.Context, tables []Table, sought []string) ([]TableState, error) {
 	earlier, err := j.readProgress(ctx)
 	if err != nil {
@@ -104,7 +106,7 @@ func (j *Job) InspectTables(ctx context.Context, tables []Table, sought []string
 			err = nil
 		}
 		found.Try, found.Dependents = nil, nil // they would keep the metadata of all tables in memory
-		return TableState{Table: t, Inspection: found, Wanted: earlier.wantedOf(t.Partitions)}, err
+		return TableState{Table: t, Inspection: found, Wanted: earlier.wantedOf(t.Partitions), Err: err}, ctx.Err()
 	})
 }
 
