@@ -168,6 +168,9 @@ func (s *RawReader) AcceptFindings(ctx context.Context, kind, topic string) (acc
 		return nil, &RequestError{Text: "findings of the kind " + kind + " are repaired from raw, and need no acceptance; run `twgd apply -c FILE`"}
 	}
 	stored, err := s.findingLog().Accept(ctx, func(f change.Finding) bool { return selected(f) && !f.Repairable() })
+	if err == nil {
+		err = s.forApply().AcceptMarkers(ctx, stored)
+	}
 	for _, c := range s.Config.Sinks {
 		own := slices.DeleteFunc(slices.Clone(stored), func(f change.Finding) bool { return !f.Concerns(c.Name) })
 		accepted = append(accepted, findings.List(own).Describe(findings.Names{Stream: s.Config.DisplayName(), Sink: c.DisplayName(), TableOf: oneTable})...)
