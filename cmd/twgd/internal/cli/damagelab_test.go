@@ -74,9 +74,15 @@ func deltaTables(l *damageLab) destination {
 			l.must(err)
 			for line := range strings.Lines(string(text)) {
 				var action struct {
-					CommitInfo struct{ OperationParameters map[string]string }
+					CommitInfo struct {
+						Operation           string
+						OperationParameters map[string]string
+					}
 				}
 				_ = json.Unmarshal([]byte(line), &action) // other parameters need not be strings
+				if action.CommitInfo.Operation == "RESTORE" {
+					return time.Time{}
+				}
 				if stored, found := action.CommitInfo.OperationParameters[timeKey]; found {
 					return parseStored(stored)
 				}

@@ -1,0 +1,186 @@
+package cli
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+)
+
+const maskedEmail = "select * replace (md5(email) as email) from orders"
+
+var versionedKinds = map[string]sinkKind{"delta": deltaSink, "iceberg": icebergSink}
+
+// savepoint returns what rolls the lab's table back to its present version.
+func (l *oldRowLab) savepoint() func() {
+	var rollBack func() error
+	var err error
+	if strings.HasPrefix(l.sink, "iceberg") {
+		rollBack, err = icebergTableOf(l.sink, "orders").savepoint(l.Context())
+	} else {
+		rollBack, err = deltaSavepoint(l.Context(), l.buckets["db"])
+	}
+	l.must(err)
+	return func() { l.must(rollBack()) }
+}
+
+func TestApplyMasksOldRowsAgainAfterARollback_Slow(t *testing.T) {
+	forEachKind(t, versionedKinds, func(t *testing.T, kind sinkKind) {
+		l := newLabOf(t, kind)
+		l.load("", "", "")
+		l.expire()
+		rollBack := l.savepoint()
+		l.query = maskedEmail
+		l.says(exit.Done, "apply --yes --allow-loss")
+		l.load("")
+		rollBack()
+
+		rows := fmt.Sprintf("%d rows", l.firstInRaw())
+		l.says(exit.Audit, "apply --yes", "unmasked values again ("+rows+")", "--allow-loss")
+		for range 2 {
+			l.says(exit.Audit, "audit --values", "unmasked values again ("+rows+")", "--allow-loss")
+		}
+		l.says(exit.Audit, "plan --check", rows+" older than raw keep their old values in column email", "--allow-loss")
+		l.says(exit.Done, "apply --yes --allow-loss", rows+" older than raw masked")
+		l.has("email", func(id int) string { return hashed(address(id)) })
+		l.isSettled()
+		l.says(exit.Done, "audit --values --strict")
+	})
+}
+
+func TestRowsAreNotMaskedTwiceIfARollbackMayHaveUndoneOnlyALaterRebuild_Slow(t *testing.T) {
+	forEachKind(t, versionedKinds, func(t *testing.T, kind sinkKind) {
+		l := newLabOf(t, kind)
+		l.load("", "", "")
+		l.query = maskedEmail
+		l.says(exit.Done, "apply --yes")
+		rollBack := l.savepoint()
+		l.query = "select * replace (md5(md5(email)) as email) from orders"
+		l.says(exit.Done, "apply --yes")
+		l.query = maskedEmail
+		l.says(exit.Done, "apply --yes")
+		l.expire()
+		rollBack()
+
+		l.says(exit.Audit, "apply --yes", "cannot be masked again")
+		l.says(exit.Done, "apply --yes --allow-loss")
+		if got := l.values("email")[0]; got != hashed(address(0)) {
+			t.Errorf("the first row has %s", got)
+		}
+		l.says(exit.Audit, "audit", "--kind unmasked")
+		l.says(exit.Done, "raw accept-gaps --kind unmasked")
+		l.says(exit.Done, "plan --check")
+	})
+}
+
+// forEachLake runs a test with a loaded damageLab of each kind of lake table. prepare may be nil.
+func forEachLake(t *testing.T, prepare, test func(*damageLab)) {
+	t.Parallel()
+	for _, kind := range lakes {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			l := newDamageLab(t, kind, destinations[kind])
+			if prepare != nil {
+				prepare(l)
+			}
+			l.load()
+			test(l)
+		})
+	}
+}
+
+// hasNoFinding loads more records, and expects that nothing is wrong.
+func (l *damageLab) hasNoFinding() {
+	l.Helper()
+	l.load()
+	if plan := decode[planReport](l.lab, exit.Done, "plan", "--check", "-c", l.file); len(plan.Streams[0].Findings) > 0 {
+		l.Errorf("the findings are %+v", plan.Streams[0].Findings)
+	}
+}
+
+func TestPartialRebuildWithAllowedLossAcceptsTheLostRowsOfAReplica_Slow(t *testing.T) {
+	forEachLake(t, replica, func(l *damageLab) {
+		l.expireRaw()
+		dropTable(l)
+		l.run(exit.Audit, "apply --yes", "--kind old_rows_missing")
+		l.run(exit.Audit, "audit --values")
+		l.twgd("sink", "rebuild", "s/db", "--partial", "--allow-loss", "-c", l.file)
+		l.hasNoFinding()
+		l.run(exit.Done, "audit --values --strict")
+	})
+}
+
+func TestDroppedReplicaWithoutOldRowsIsSoundAfterItsRepair_Slow(t *testing.T) {
+	startsLate := func(l *damageLab) { // raw begins after offset 0, and has deleted nothing
+		l.raw = ", retain: 30d"
+		l.send(hit, hit, hit)
+		var before kadm.Offsets
+		before.AddOffset(hit, 0, 2, -1)
+		_, err := kadm.NewClient(l.client).DeleteRecords(l.Context(), before)
+		l.must(err)
+	}
+	forEachLake(t, then(replica, startsLate), func(l *damageLab) {
+		dropTable(l)
+		applies(l)
+		l.hasNoFinding()
+	})
+}
+
+func TestLossOfARecentFileIsNoLossOfOldRows_Slow(t *testing.T) {
+	forEachLake(t, replica, func(l *damageLab) {
+		l.expireRaw()
+		l.load()
+		files := l.files(hit, ".parquet")
+		l.must(os.Remove(files[len(files)-1]))
+		l.twgd("apply", "--yes", "-c", l.file)
+		l.hasNoFinding()
+	})
+}
+
+func TestRowsBeyondTheExpectedPeriodAreNotMissed_Slow(t *testing.T) {
+	forEachLake(t, nil, func(l *damageLab) {
+		l.expireRaw()
+		dropTable(l)
+		l.kind = "expect_rows_for: 1ms, " + l.kind
+		l.hasNoFinding()
+	})
+}
+
+func TestTableWithAnotherNameHasNotLostItsOldRows_Slow(t *testing.T) {
+	forEachLake(t, nil, func(l *damageLab) {
+		l.expireRaw()
+		l.destination.options = strings.Replace(l.destination.options, "{topic}", "new_{topic}", 1)
+		l.configure()
+		l.send(hit)
+		l.run(exit.Done, "run --once")
+		if out := l.run(exit.Done, "plan"); strings.Contains(out, "accept-gaps") {
+			l.Errorf("the plan is\n%s", out)
+		}
+	})
+}
+
+func TestRepairLeavesOutATableThatItCannotInspect_Slow(t *testing.T) {
+	t.Parallel()
+	l := newDamageLab(t, "delta", deltaTables)
+	l.load()
+	deleteFile(l)
+	entries, err := filepath.Glob(l.dir + "/db/" + spared + "/_delta_log/*.json")
+	l.must(err)
+	upgrade := fmt.Sprintf("%s/db/%s/_delta_log/%020d.json", l.dir, spared, len(entries))
+	l.must(os.WriteFile(upgrade, []byte(`{"protocol":{"minReaderVersion":3,"minWriterVersion":7,"readerFeatures":["novel"],"writerFeatures":["novel"]}}`+"\n"), 0o644))
+
+	const leftOut = spared + " cannot be inspected, and is left out"
+	l.run(exit.Audit, "plan --check", leftOut, "novel", "is missing or corrupt")
+	l.run(exit.Audit, "apply --yes", leftOut, "2 rows rewritten")
+	if out := l.run(exit.Audit, "plan --check", leftOut); strings.Contains(out, "missing") {
+		t.Errorf("the plan is\n%s", out)
+	}
+	l.must(os.Remove(upgrade))
+	l.run(exit.Done, "plan --check")
+	l.run(exit.Done, "audit --values --strict")
+}
