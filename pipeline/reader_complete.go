@@ -231,7 +231,8 @@ func (w *waiter) review(ctx context.Context, c Completeness) WaitResult {
 // review inspects the table of a topic in sink i, or all tables for the empty topic, and counts their open rejects. The
 // caller adds the findings.
 func (s *RawReader) review(ctx context.Context, i int, topic string, tableOf func(topic string) string) (review Review, _ apply.Detection) {
-	d := s.inspect(ctx, i, func(other string) bool { return topic == "" || tableOf(other) == tableOf(topic) })
+	selected := func(other string) bool { return topic == "" || tableOf(other) == tableOf(topic) }
+	d := s.inspect(ctx, apply.Search{Sink: s.Config.Sinks[i].Name, Selected: selected, Quick: true})
 	for _, why := range d.Unchecked {
 		review.NotChecked = append(review.NotChecked, "whether rows or files are missing: "+why)
 	}

@@ -62,14 +62,14 @@ func (s *RawReader) storeRawDamage(ctx context.Context, a findings.Audit) error 
 	return s.Config.forApply().Changes(s.Bucket).UpdateFindings(ctx, "", a.Disproves, found)
 }
 
-// inspect looks for damage in the tables of some topics of sink i. If rows may be missing, it counts them.
-func (s *RawReader) inspect(ctx context.Context, i int, selected func(topic string) bool) apply.Detection {
-	d, err := s.forApply().Detect(ctx, s.Config.Sinks[i].Name, selected)
+// inspect looks for damage in some tables of a sink. If rows may be missing, it counts them.
+func (s *RawReader) inspect(ctx context.Context, search apply.Search) apply.Detection {
+	d, err := s.forApply().Detect(ctx, search)
 	if err != nil {
 		return apply.Detection{Unchecked: []string{apply.ReasonOf(err)}}
 	}
 	if d.Suspect {
-		counted, err := s.countRows(ctx, i)
+		counted, err := s.countRows(ctx, slices.Index(s.Config.SinkNames(), search.Sink))
 		d.Found = append(d.Found, counted...)
 		if err != nil {
 			d.Unchecked = append(d.Unchecked, "rows may be missing, and could not be counted: "+objstore.Describe(err))

@@ -10,6 +10,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/change/standing"
 	"github.com/stream-arrow/twgd/internal/text/termtext"
 	"github.com/stream-arrow/twgd/pipeline/audit"
+	"github.com/stream-arrow/twgd/pipeline/internal/apply"
 	"github.com/stream-arrow/twgd/pipeline/internal/findings"
 	"github.com/stream-arrow/twgd/pipeline/internal/gaps"
 	"github.com/stream-arrow/twgd/pipeline/internal/verdicts"
@@ -89,8 +90,9 @@ func (s *RawReader) inspectUnusable(ctx context.Context, r *audit.Report) (found
 				topics = append(topics, f.Topic)
 			}
 		}
+		selected := func(topic string) bool { return slices.Contains(topics, topic) || slices.Contains(topics, "") }
 		if len(topics) > 0 { // the report has failed anyway, so it need not say what this leaves unchecked
-			d, _ := s.forApply().Detect(ctx, c.Name, func(topic string) bool { return slices.Contains(topics, topic) || slices.Contains(topics, "") })
+			d, _ := s.forApply().Detect(ctx, apply.Search{Sink: c.Name, Selected: selected})
 			found = append(found, d.Found...)
 		}
 	}

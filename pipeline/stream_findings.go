@@ -63,7 +63,7 @@ func (s *Stream) inspectSuspect(ctx context.Context, o *openStream, t findings.T
 		return t.Name == "" || ability.Of(o.sinks[i]).PerTopic == nil || tableOf(topic) == t.Name
 	}
 	d, err := confined(ctx, s, longestInspection, func(ctx context.Context, r *RawReader) (apply.Detection, error) {
-		return r.inspect(ctx, i, selected), nil
+		return r.inspect(ctx, apply.Search{Sink: t.Sink, Selected: selected}), nil
 	})
 	s.reportFindings(ctx, o, d)
 	if len(d.Unchecked) > 0 {

@@ -71,6 +71,8 @@ type Goal struct {
 	Recomputed bool
 	// Verify means that a rebuild follows, so Inspect may read rows.
 	Verify bool
+	// TrustsListing means that Inspect need not open the files that a listing shows with their size.
+	TrustsListing bool
 	// Erased returns the offsets whose records were erased. A replacement with keep: latest must not get the rows that
 	// those had replaced, although raw still has their records. It may be nil.
 	Erased func(context.Context, sinks.Partition) (sinks.SpanSet, error)

@@ -98,7 +98,7 @@ var scenes = []scene{
 		}},
 	{name: "damaged-table", parts: 24, nodes: 3, level: "bad", young: true,
 		sentence: "orders: table lake.topic_0500 is damaged; run `twgd apply`; " + strings.TrimPrefix(blockedTable, "orders: "),
-		shows: []string{`<p class="bad">table lake.topic_0500 is damaged; run `, `<tbody><tr><td>lake.topic_0500</td><td class="bad">damaged</td>`, "998 live; 1 damaged)"},
+		shows:    []string{`<p class="bad">table lake.topic_0500 is damaged; run `, `<tbody><tr><td>lake.topic_0500</td><td class="bad">damaged</td>`, "998 live; 1 damaged)"},
 		stream: func(s *pipeline.Status) {
 			thousandTables(s)
 			s.Sinks[0].Findings = []pipeline.Finding{{Class: "damage", Sink: "lake", Table: "lake.topic_0500", Text: "table lake.topic_0500 is damaged", Remedy: "run `twgd apply`"}}

@@ -28,25 +28,34 @@ type Detection struct {
 	topics []string // of the damaged tables
 }
 
+// Search says where and how Detect looks for damage.
+type Search struct {
+	Sink     string
+	Selected func(topic string) bool
+	// Quick means that files are only listed, so that the requests do not grow with their number.
+	Quick bool
+}
+
 // Detect looks for damage in the tables of some topics, without reading their rows. It changes nothing. Damage counts only
 // if a second look confirms it, because maintenance may delete the files of the version that was read.
-func (s *Reader) Detect(ctx context.Context, sink string, selected func(topic string) bool) (Detection, error) {
+func (s *Reader) Detect(ctx context.Context, search Search) (Detection, error) {
 	proofs := proof.Store{Bucket: s.Bucket, Stream: s.Config.Name}
-	before, err := proofs.Load(ctx, sink)
+	before, err := proofs.Load(ctx, search.Sink)
 	if err != nil {
 		return Detection{}, err
 	}
-	first, err := s.dryRun().lookForDamage(ctx, sink, selected)
+	first, err := s.dryRun().lookForDamage(ctx, search)
 	if len(first.Found) == 0 || err != nil {
 		return first, err
 	}
-	second, err := s.lookAgain(ctx, sink, first.topics)
+	search.Selected = func(topic string) bool { return slices.Contains(first.topics, topic) }
+	second, err := s.lookAgain(ctx, search)
 	if err != nil {
 		return Detection{}, err
 	}
 	second.Suspect = second.Suspect || first.Suspect
 	second.Unchecked = append(first.Unchecked, second.Unchecked...)
-	after, err := proofs.Load(ctx, sink)
+	after, err := proofs.Load(ctx, search.Sink)
 	erasing, erasingErr := forget.Pending(ctx, s.Bucket, s.Config.Name)
 	if after.Rewrite != before.Rewrite || erasing {
 		second = Detection{Unchecked: []string{"an apply or an erasure has changed the sink during its inspection"}}
@@ -55,33 +64,35 @@ func (s *Reader) Detect(ctx context.Context, sink string, selected func(topic st
 }
 
 // lookAgain opens raw anew, because retention may have moved since the first look.
-func (s *Reader) lookAgain(ctx context.Context, sink string, topics []string) (_ Detection, err error) {
+func (s *Reader) lookAgain(ctx context.Context, search Search) (_ Detection, err error) {
 	fresh, err := s.Config.Open(ctx)
 	if err != nil {
 		return Detection{}, err
 	}
 	defer func() { err = errors.Join(err, fresh.Close()) }()
-	return fresh.dryRun().lookForDamage(ctx, sink, func(topic string) bool { return slices.Contains(topics, topic) })
+	return fresh.dryRun().lookForDamage(ctx, search)
 }
 
-func (s *Reader) lookForDamage(ctx context.Context, sink string, selected func(topic string) bool) (d Detection, _ error) {
+func (s *Reader) lookForDamage(ctx context.Context, search Search) (d Detection, _ error) {
 	began := time.Now().UTC()
-	r, err := s.newRebuilder(ctx, sink, Request{KeepPlans: true, Spans: rebuild.Offsets{}}, true)
+	r, err := s.newRebuilder(ctx, search.Sink, Request{KeepPlans: true, Spans: rebuild.Offsets{}}, true)
 	if err != nil {
 		return d, err
 	}
 	defer r.close()
-	tables := r.selectTables(selected)
+	tables := r.selectTables(search.Selected)
 	if len(tables) == 0 || !r.job.Supported() {
 		return d, nil
 	}
+	*r.job = *r.job.Only(tables) // in place, because its goal refers to it; the other tables then cost no request
+	r.partitions = r.job.Partitions
+	r.job.OnlyRepairs, r.job.Goal.TrustsListing = true, search.Quick
 	if written, err := r.hasWritten(ctx); err != nil || !written && !r.lakeMayHaveRows(ctx) {
 		return d, err
 	}
 	if err := r.prepareInspection(ctx); err != nil {
 		return d, err
 	}
-	r.job.OnlyRepairs = true
 	var written int64
 	allFilled := true
 	states, err := r.job.InspectTables(ctx, tables, nil)
@@ -108,7 +119,7 @@ func (s *Reader) lookForDamage(ctx context.Context, sink string, selected func(t
 		allFilled = allFilled && t.Opened && len(t.Damage) == 0 // a table that its lane is refilling may be empty
 	}
 	if allFilled && written > 0 && len(d.Found)+len(d.Unchecked) == 0 {
-		suspicion, err := r.only(tables).suspectEmptiness(ctx, written)
+		suspicion, err := r.suspectEmptiness(ctx, written)
 		d.Suspect = d.Suspect || suspicion != ""
 		if err != nil {
 			d.Unchecked = append(d.Unchecked, ReasonOf(err))

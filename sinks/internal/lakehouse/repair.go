@@ -74,7 +74,12 @@ func (r *repair) examine(ctx context.Context) (err error) {
 	if err := r.read(ctx); r.survey == nil || err != nil {
 		return err
 	}
-	if err := r.findLost(ctx, false); err != nil {
+	if r.goal.TrustsListing {
+		err = r.findUnlisted(ctx)
+	} else {
+		err = r.findLost(ctx, false)
+	}
+	if err != nil {
 		return err
 	}
 	if err := r.findEarlierStages(ctx); err != nil {

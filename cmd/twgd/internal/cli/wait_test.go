@@ -1,8 +1,11 @@
 package cli
 
 import (
+	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -56,4 +59,31 @@ func TestWaitAndPlanReportDamageWithoutWriteAccess_Slow(t *testing.T) {
 	m.run(exit.Audit, "wait s/lake --topic a --through now --timeout 7s", "is damaged")
 	m.run(exit.Done, "wait s/lake --topic b --through now")
 	m.run(exit.Audit, "plan --check", "is missing or corrupt")
+}
+
+func TestWaitForOneTopicCostsNoMoreAmongTenTimesTheTables_Slow(t *testing.T) {
+	t.Parallel()
+	requests := map[int]*atomic.Int64{2: {}, 20: {}}
+	t.Cleanup(func() {
+		if few, many := requests[2].Load(), requests[20].Load(); few == 0 || many > few+few/4 {
+			t.Errorf("the wait has made %d requests among 2 tables, and %d among 20", few, many)
+		}
+	})
+	for tables, count := range requests {
+		t.Run(fmt.Sprint(tables), func(t *testing.T) {
+			var topics []string
+			for i := range tables {
+				topics = append(topics, fmt.Sprint("t", i))
+			}
+			m := newManyTables(t, topics...)
+			through := time.Now().UTC().Format(time.RFC3339)
+			for _, bucket := range []*storetest.FaultBucket{m.raw, m.lake} {
+				bucket.Fault(func(storetest.Call) storetest.Fault {
+					count.Add(1)
+					return storetest.None
+				})
+			}
+			m.run(exit.Done, "wait s/lake --topic t0 --through "+through)
+		})
+	}
 }
