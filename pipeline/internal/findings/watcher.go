@@ -118,6 +118,9 @@ func (w *Watcher) Run(ctx context.Context) {
 	}
 	for failing := false; ; {
 		known := w.sharedView()
+		if failing { // the other nodes must not rely on this poll
+			known = ""
+		}
 		turn.Done(known)
 		turn.Wait(ctx, every, known, w.wake)
 		if ctx.Err() != nil {
