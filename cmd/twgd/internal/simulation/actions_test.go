@@ -20,6 +20,7 @@ type action struct {
 	claim     string // it is skipped while another action has this claim
 	alone     bool   // it waits for a healthy cluster, and no other action overlaps it
 	clustered bool   // it needs several nodes
+	calm      bool   // it keeps no node from writing to a table
 }
 
 // files is the claim of the actions that edit or apply the configuration.
@@ -34,7 +35,7 @@ var actions = []action{
 	{name: "add a sink", weight: 1, run: addSink, claim: files},
 	{name: "set a retention", weight: 1, run: setRetention, claim: files},
 	{name: "interrupt an apply", weight: 2, run: interruptApply, claim: files},
-	{name: "damage a table", weight: 1, run: damage, claim: files},
+	{name: "damage a table", weight: 1, run: damage, claim: files, calm: true},
 	{name: "interrupt a repair", weight: 1, run: interruptRepair, claim: files},
 	{name: "rebuild", weight: 3, run: rebuild},
 	{name: "stall a rebuild", weight: 1, run: stallRebuild},
@@ -42,8 +43,8 @@ var actions = []action{
 	{name: "forget", weight: 4, run: forgetKey},
 	{name: "forget during an upload", weight: 1, run: forgetDuringUpload, claim: "a long suspension", clustered: true},
 	{name: "pause", weight: 2, run: pauseSink, claim: "pauses"},
-	{name: "audit", weight: 2, run: func(o *operator) { o.audit() }},
-	{name: "schedule a job", weight: 3, run: scheduleJob},
+	{name: "audit", weight: 2, run: func(o *operator) { o.audit() }, calm: true},
+	{name: "schedule a job", weight: 3, run: scheduleJob, calm: true},
 
 	{name: "kill", weight: 3, run: killNode},
 	{name: "restart", weight: 2, run: restartNode},
@@ -203,6 +204,8 @@ func pauseSink(o *operator) {
 func damage(o *operator) {
 	if o.damageTable() {
 		o.audit()
+		o.sleep(o.between(0, 2*learningTime)) // so that the nodes must report it amid other faults
+		defer o.disturbing()()
 		o.apply(o.anyMachine())
 		o.acceptLosses()
 	}
@@ -259,10 +262,6 @@ func (o *operator) damageTable() bool {
 	o.store.destroy(prefix)
 	o.catalog.tables.Drop(t.String())
 	delete(o.reader.logs, t)
-	o.damaged[t] = true
-	if o.current().Retain > 0 {
-		o.irreparable[t] = true
-	}
-	o.accidents++
+	o.noteDamage(t)
 	return true
 }

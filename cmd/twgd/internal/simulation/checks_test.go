@@ -39,6 +39,9 @@ func (w *world) verify(due deadline) {
 func (w *world) inspect(due deadline) *violation {
 	w.noteCommits()
 	synctest.Wait() // nothing else runs from here on
+	if v := w.inspectFindings(); v != nil {
+		return v
+	}
 	for _, t := range w.current().Tables() {
 		rows, err := w.reader.rows(t)
 		if err != nil && !w.damaged[t] {
@@ -152,6 +155,7 @@ func (o *operator) settle(stopProducers func()) {
 		}
 		return code == 0
 	})
+	o.expectNoFinding()
 	o.verifyStatusTimes()
 	if o.accidents == 0 { // an accepted loss of old rows may leave a hole
 		o.insist("a table to be complete", func() bool { return o.waitForTable(o.anyTable(), "1m") })

@@ -133,7 +133,21 @@ func (f *fleet) countWhileFresh() (counts tally, commits, conflicts float64) {
 	}
 	f.figure("%.2f commits per roll.age, %.3f conflicts per commit, %.1f requests per node and minute", commits*fleetRollAge.Minutes()/f.Window.Minutes(),
 		conflicts/commits, float64(requests)/float64(len(f.nodes))/f.Window.Minutes())
+	f.checkPollsOfFindings(counts)
 	return counts, commits, conflicts
+}
+
+// checkPollsOfFindings checks that the nodes share one poll of the log of findings. Each also reads it once in ten minutes.
+func (f *fleet) checkPollsOfFindings(counts tally) {
+	const pollEvery, fallbackEvery = 30 * time.Second, 10 * time.Minute
+	polls := 0
+	for _, m := range f.nodes {
+		polls += counts.count(m.name, "raw/many/_standing/")
+	}
+	f.figure("%d nodes make %.1f requests a minute for the log of findings", len(f.nodes), float64(polls)/f.Window.Minutes())
+	if most := 1 + int(f.Window/pollEvery) + len(f.nodes)*(1+int(f.Window/fallbackEvery)); polls > most {
+		f.fail(wasteful, "%d requests for the log of findings in %v, which is more than %d", polls, f.Window, most)
+	}
 }
 
 // senders returns the nodes that have sent a request that matches.

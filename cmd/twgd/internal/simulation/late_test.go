@@ -59,6 +59,7 @@ func overtakeRewritingNode(o *operator) bool {
 		return false
 	}
 	var applied bool
+	o.log.periods = append(o.log.periods, &accident{table: lateTable, from: time.Now(), to: time.Now().Add(patience)})
 	o.suspend(rewriter, func() {
 		o.publish(nextRevision())
 		others := slices.DeleteFunc(o.members(), func(m *machine) bool { return m == rewriter })

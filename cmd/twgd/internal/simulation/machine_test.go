@@ -149,6 +149,9 @@ func (w *world) rewire() {
 		}
 	}
 	for i, a := range w.machines {
+		if a.node != nil && (a.suspended || a.partitioned) {
+			a.node.disturbed.Store(true)
+		}
 		for _, other := range []string{brokerHost, senderHost, a.name + "-shell"} {
 			link(a.name, other, a.suspended)
 		}

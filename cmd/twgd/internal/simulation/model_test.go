@@ -18,6 +18,8 @@ const (
 	falseSuccess kind = "a command reports a false success"
 	falseAlarm   kind = "a command reports a false alarm"
 	overclaimed  kind = "a table is not complete through its time"
+	hiddenDamage kind = "a table with known damage is called healthy"
+	falseFinding kind = "a sound table is called damaged"
 	refused      kind = "a healthy cluster refuses a request"
 	stuck        kind = "work does not finish"
 	wasteful     kind = "a node makes needless requests or files"

@@ -55,12 +55,24 @@ func (o *operator) begin(a action) {
 	wait := o.spawn(func() {
 		o.holding(a.claim, func() {
 			o.note("--- %s", a.name)
+			if !a.calm {
+				defer o.disturbing()()
+			}
 			a.run(o)
 		})
 		o.active--
 	})
 	if a.alone {
 		wait()
+	}
+}
+
+// disturbing suspends the check of withdrawn times, until end is called.
+func (w *world) disturbing() (end func()) {
+	w.disturbances++
+	return func() {
+		w.disturbances--
+		w.calmSince = time.Now()
 	}
 }
 

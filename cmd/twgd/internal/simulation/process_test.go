@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/stream-arrow/twgd/cluster/rpc/rpctest"
 	"github.com/stream-arrow/twgd/internal/objstore"
@@ -24,9 +25,12 @@ type process struct {
 	ctx       context.Context // carries its network and its buckets
 	terminate func()          // is SIGTERM
 	killed    atomic.Bool
+	disturbed atomic.Bool // a request was held or has failed, or other nodes could not reach it
 
 	mu   sync.Mutex
 	hold *hold // nil unless requests to the store are held
+	// keptFromLog is when a request for the findings has last failed, or was last released.
+	keptFromLog time.Time
 }
 
 // hold delays the requests that match, until it is released.
@@ -84,7 +88,25 @@ func (p *process) pass(r request) {
 	if h != nil && h.matches(r) {
 		h.caught.Store(true)
 		<-h.released
+		p.noteDisturbance(r)
 	}
+}
+
+// noteDisturbance notes that a request was held, or will fail.
+func (p *process) noteDisturbance(r request) {
+	p.disturbed.Store(true)
+	if r.readsFindings() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.keptFromLog = time.Now()
+	}
+}
+
+// wasKeptFromLog reports whether a fault may have kept the process from reading the findings since a time.
+func (p *process) wasKeptFromLog(since time.Time) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.keptFromLog.After(since) || p.hold != nil && p.hold.caught.Load()
 }
 
 // socketPort stands in for the Unix socket in a node's data directory.

@@ -13,7 +13,7 @@ import (
 var (
 	seedFlag    = flag.Uint64("seed", 1, "the first seed")
 	seedsFlag   = flag.Uint64("seeds", 1, "the number of seeds that TestSeeds_Slow runs")
-	actionsFlag = flag.String("actions", "", "the only actions that TestSeeds_Slow draws, separated by commas")
+	actionsFlag = flag.String("actions", "", "the only actions that TestSeeds_Slow draws, separated by commas, or none")
 )
 
 // ordinary returns the scenario of a seed. It draws all actions except those that provoke a known fault.
@@ -26,6 +26,13 @@ func ordinary(seed uint64) scenario {
 		s.Topics = 3
 	}
 	s.Actions = ordinaryActions(s.Nodes)
+	return s
+}
+
+// uneventful returns the scenario of a seed with one shift and no actions.
+func uneventful(seed uint64) scenario {
+	s := ordinary(seed)
+	s.Shifts, s.Shift = 1, 0
 	return s
 }
 
@@ -52,7 +59,9 @@ func TestSeeds_Slow(t *testing.T) {
 				s.Shift /= 2
 				s.Topics = min(s.Topics, 2)
 			}
-			if *actionsFlag != "" {
+			if *actionsFlag == "none" {
+				s = uneventful(seed)
+			} else if *actionsFlag != "" {
 				s.Actions = strings.Split(*actionsFlag, ",")
 			}
 			expectNoViolation(t, s)

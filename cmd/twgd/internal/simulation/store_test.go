@@ -27,6 +27,8 @@ type store struct {
 	failing float64             // the share of requests that are refused or lose their reply
 	broken  map[string]breakage // by the folder of a table
 	commits map[string][]byte   // every entry of a Delta log by its key, including those that a checkpoint has replaced
+
+	logEntries []logEntry // that the world has not read yet
 }
 
 // latency is added to the 2 to 21 ms that each request takes.
@@ -102,6 +104,9 @@ func (s *store) receive(p *process, r request) storetest.Fault {
 	p.pass(r)
 	s.counts.add(p.name, r)
 	delay, fault := s.draw(r)
+	if fault != storetest.None {
+		p.noteDisturbance(r)
+	}
 	time.Sleep(delay)
 	return fault
 }
@@ -165,6 +170,11 @@ func (r request) writes() bool { return r.op == "create" || r.op == "replace" ||
 
 func (r request) publishesRows() bool { return r.writes() && strings.HasSuffix(r.key, ".parquet") }
 
+// readsFindings reports whether a request is among those with which a node follows the findings.
+func (r request) readsFindings() bool {
+	return strings.Contains(r.key, "/_standing/") || strings.HasSuffix(r.key, "/findings.json") || strings.Contains(r.key, "/_gaps/")
+}
+
 // handle is one process's view of a folder in the store.
 type handle struct {
 	store   *store
@@ -217,7 +227,13 @@ func (h *handle) do(ctx context.Context, op, key string, effect func(ctx context
 }
 
 func (h *handle) Create(ctx context.Context, key string, body []byte) error {
-	return h.do(ctx, "create", key, func(_ context.Context, key string) error { return h.store.create(key, body) })
+	return h.do(ctx, "create", key, func(_ context.Context, key string) error {
+		err := h.store.create(key, body)
+		if err == nil {
+			h.store.noteCreation(h.process, key, body)
+		}
+		return err
+	})
 }
 
 func (h *handle) Replace(ctx context.Context, key string, body []byte) error {

@@ -177,14 +177,19 @@ func scheduleJob(o *operator) {
 	o.waitForTable(o.anyTable(), "2m")
 }
 
-// waitForTable runs `twgd wait`, and reports whether it has succeeded.
-func (o *operator) waitForTable(t table, timeout string) bool {
-	through, accidents := time.Now().Truncate(time.Second), o.accidents
+// waitLine returns the command that waits until a table is complete through a time.
+func waitLine(t table, through time.Time, timeout string) string {
 	line := fmt.Sprintf("wait %s --through %s --timeout %s", t.sinkName(), through.UTC().Format(time.RFC3339), timeout)
 	if t.Topic != "" {
 		line += " --topic " + t.Topic
 	}
-	code := o.twgd(o.anyMachine(), line)
+	return line
+}
+
+// waitForTable runs `twgd wait`, and reports whether it has succeeded.
+func (o *operator) waitForTable(t table, timeout string) bool {
+	through, accidents := time.Now().Truncate(time.Second), o.accidents
+	code := o.twgd(o.anyMachine(), waitLine(t, through, timeout))
 	if code == exit.Done && o.accidents == accidents {
 		o.verifyClaim("twgd wait", t.sinkName(), t.Topic, through)
 	}

@@ -51,8 +51,13 @@ type world struct {
 	sources  *sources
 	reader   *reader
 	seen     map[sighting]bool // the rows that the reader has found
+	log      findingLog
 
-	timesChecked int // how often a table had a time
+	timesChecked   int // how often a table had a time
+	reportsChecked int // how often a node has reported on a table with a finding
+
+	disturbances int       // actions in progress that may keep a node from writing to a table
+	calmSince    time.Time // when the last one ended, or the shift began
 
 	claims   map[string]bool // what actions are using exclusively
 	active   int             // actions in progress
@@ -72,6 +77,7 @@ func newWorld(j job, finish func(result)) *world {
 	w.catalog = newRESTCatalog(w.network, w.store)
 	w.reader = newReader(w.store, w.catalog)
 	w.seen = map[sighting]bool{}
+	w.log = newFindingLog()
 	for i := range max(mostNodes, w.Nodes) {
 		w.machines = append(w.machines, w.newMachine(fmt.Sprint("twgd-", i), j.Disks))
 	}
@@ -92,7 +98,8 @@ func (w *world) run() {
 		draws.fork().work()
 	}
 	draws.finishErasures()
-	w.note("stored times were checked %d times", w.timesChecked)
+	draws.fork().loseDataFile()
+	w.note("stored times were checked %d times, and reports of damage %d times", w.timesChecked, w.reportsChecked)
 	w.end(nil)
 }
 
@@ -101,8 +108,10 @@ func (o *operator) work() {
 	o.note("=== a shift begins")
 	o.hadAlone = false
 	o.startMembers()
+	o.calmSince = time.Now()
 	stopProducers := o.fork().produce()
 	stopChecks := o.repeat(func() time.Duration { return 3 * o.Traffic }, func() { o.verify(running) })
+	stopWatching := o.repeat(func() time.Duration { return 3 * o.Traffic }, o.watchReports)
 	o.sleep(20 * time.Second)
 	for range o.Shift / o.Gap {
 		o.fork().begin(actionNamed(pick(o, o.Actions)))
@@ -112,6 +121,7 @@ func (o *operator) work() {
 	o.note("=== faults have stopped")
 	o.fork().settle(stopProducers)
 	stopChecks()
+	stopWatching()
 }
 
 // passNight lets time pass while no node runs, which costs almost no real time.
