@@ -177,7 +177,7 @@ func (o *operator) loseDataFile() {
 	}
 	detector := "audit --values --strict"
 	if o.oneIn(2) && !o.irreparable[t] { // an inspection does not count the rows that are older than raw
-		detector = waitLine(t, time.Now(), "2m")
+		detector = waitLine(t, o.began, "10s")
 	}
 	if o.twgd(o.anyMachine(), detector) == 0 {
 		o.fail(falseSuccess, "`%s` has passed, although %v has lost a file", detector, t)
@@ -194,7 +194,10 @@ func (o *operator) loseDataFile() {
 
 	o.apply(o.anyMachine())
 	o.expectFindingUntilRepair(t)
-	o.acceptLosses()
+	if o.irreparable[t] {
+		o.acceptLosses()
+		o.audit() // a rewrite that leaves rows older than raw exits as incomplete, and ends no finding
+	}
 	o.expectNoFinding()
 	o.verify(settled)
 	if !o.within(learningTime, func() bool { return o.reportedFinding() == "" }) {

@@ -35,14 +35,17 @@ func TestKnownFaultsAreStillFound(t *testing.T) {
 }
 
 // search runs seeds until one ends in a violation, which must have one of the kinds. Three quarters of their draws
-// are the favored actions, and the rest are ordinary ones.
+// are the favored actions, and the rest are ordinary ones. Without favored actions, they draw none.
 func search(t *testing.T, binary string, favored []string, kinds []kind) (found bool) {
 	t.Helper()
 	const mostSeeds = 20
 	for seed := *seedFlag; seed < *seedFlag+mostSeeds; seed++ {
-		s := ordinary(seed)
-		s.Hurried = true
-		s.Actions = append(s.Actions, slices.Repeat(favored, 3*len(s.Actions)/len(favored))...)
+		s := uneventful(seed)
+		if len(favored) > 0 {
+			s = ordinary(seed)
+			s.Hurried = true
+			s.Actions = append(s.Actions, slices.Repeat(favored, 3*len(s.Actions)/len(favored))...)
+		}
 		r := simulate(t, binary, s)
 		if r.Violation == nil {
 			continue

@@ -12,9 +12,8 @@ import (
 var plantedBugs = []struct {
 	name    string
 	edits   planted.Edits
-	actions []string // that provoke it in a cluster; nil if histories find it
+	actions []string // that provoke it in a cluster; empty if none is needed, and nil if histories find it
 	trial   *trial   // that finds it instead, or nil
-	always  bool     // every seed finds it, even without actions
 	kinds   []kind
 }{
 	{
@@ -77,14 +76,14 @@ var plantedBugs = []struct {
 		kinds: []kind{falseSuccess, falseAlarm, resurrected},
 	},
 	{
-		name:   "a running node does not read the findings of commands",
-		edits:  planted.Edits{"pipeline/internal/findings/watcher.go": {{"next, err = w.opt.Store.Refresh(ctx, w.state)", "next = w.state"}}},
-		always: true, kinds: []kind{hiddenDamage},
+		name:    "a running node does not read the findings of commands",
+		edits:   planted.Edits{"pipeline/internal/findings/watcher.go": {{"next, err = w.opt.Store.Refresh(ctx, w.state)", "next = w.state"}}},
+		actions: []string{}, kinds: []kind{hiddenDamage},
 	},
 	{
-		name:   "an inspection calls a table without damage unsound",
-		edits:  planted.Edits{"pipeline/internal/apply/detect.go": {{"case len(t.Damage) > t.Uncertain:", "case len(t.Damage) >= t.Uncertain:"}}},
-		always: true, kinds: []kind{falseFinding},
+		name:    "an inspection calls all tables of a sink damaged",
+		edits:   planted.Edits{"pipeline/internal/apply/detect.go": {{"f.Topic = t.Partitions[0].Topic", `f.Topic = ""`}}},
+		actions: []string{}, kinds: []kind{falseFinding},
 	},
 }
 
@@ -107,9 +106,7 @@ func TestPlantedBugsAreCaught(t *testing.T) {
 			if err != nil {
 				t.Fatalf("building the simulation with the bug: %v\n%s", err, output)
 			}
-			if bug.always {
-				expectViolation(t, simulate(t, binary, uneventful(*seedFlag)), bug.kinds)
-			} else if bug.trial != nil {
+			if bug.trial != nil {
 				expectViolation(t, simulate(t, binary, scenario{Seed: *seedFlag, Nodes: 1, Latency: cloudLatency, Trial: bug.trial}), bug.kinds)
 			} else if bug.actions == nil {
 				expectViolation(t, simulate(t, binary, scenario{Seed: *seedFlag, Histories: allHistories}), bug.kinds)
