@@ -93,6 +93,7 @@ func (s *soak) checkClaims(n *node) {
 	if err != nil {
 		return // a fault has ended or suspended the node
 	}
+	s.checkReportedFindings(n, o)
 	for _, st := range s.streams {
 		status := o.stream(st.Name)
 		for _, k := range st.Sinks {

@@ -8,5 +8,6 @@
 // To add a source, write a producer in producers_test.go. To add a sink, write a reader in
 // readers.py. Then add either to the table in streams_test.go. Faults are listed in faults_test.go.
 //
-// restore_test.go uses the same servers, producers and readers to restore raw from an earlier copy.
+// restore_test.go uses the same servers, producers and readers to restore raw from an earlier copy, and
+// expiry_test.go to let maintenance race with the expiry of snapshots and rows.
 package chaos

@@ -225,6 +225,7 @@ func (s *soak) exercise() {
 		s.compare(healed)
 		s.audit()
 		s.checkBackgroundAudits(healedAt)
+		s.checkFindings()
 	}
 }
 

@@ -61,6 +61,9 @@ type stream struct {
 	source  source
 	extra   string // further keys of the configuration, in YAML
 	audited bool   // in the background, every 30 seconds
+	// rawRetention is raw.retain, or empty. The checker's model has no retention.
+	rawRetention string
+
 	bed     *bed
 	people  people
 	reloads atomic.Int64 // each changes the configuration
@@ -170,6 +173,9 @@ func (st *stream) MarshalYAML() (any, error) {
 		raw := object{"to": st.bed.location("raw"), "fold": "30s"} // an erasure takes up to three folds
 		if st.source.notice > 0 {
 			raw["flush"] = object{"age": "1s"}
+		}
+		if st.rawRetention != "" {
+			raw["retain"] = st.rawRetention
 		}
 		out["raw"] = raw
 	}
