@@ -53,6 +53,7 @@ func (s *Reader) Detect(ctx context.Context, search Search) (Detection, error) {
 	if err != nil {
 		return Detection{}, err
 	}
+	second.Found = missingInBoth(first.Found, second.Found)
 	second.Suspect = second.Suspect || first.Suspect
 	second.Unchecked = append(first.Unchecked, second.Unchecked...)
 	after, err := proofs.Load(ctx, search.Sink)
@@ -61,6 +62,25 @@ func (s *Reader) Detect(ctx context.Context, search Search) (Detection, error) {
 		second = Detection{Unchecked: []string{"an apply or an erasure has changed the sink during its inspection"}}
 	}
 	return second, errors.Join(err, erasingErr)
+}
+
+// missingInBoth reduces the findings of a second look that have offsets to those that the first one has missed too. A sink's
+// retention can delete other files during each look, but the next look no longer expects them.
+func missingInBoth(first, second []change.Finding) (confirmed []change.Finding) {
+	for _, f := range second {
+		if f.Span == nil {
+			confirmed = append(confirmed, f)
+			continue
+		}
+		for _, earlier := range first {
+			if earlier.Span != nil && earlier.Topic == f.Topic && *earlier.Partition == *f.Partition && earlier.Span.Overlaps(*f.Span) {
+				both := f
+				both.Span = new(f.Span.Intersect(*earlier.Span))
+				confirmed = append(confirmed, both)
+			}
+		}
+	}
+	return confirmed
 }
 
 // lookAgain opens raw anew, because retention may have moved since the first look.
