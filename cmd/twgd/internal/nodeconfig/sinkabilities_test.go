@@ -32,7 +32,7 @@ const (
 	fileSink     = "Preflighter Spot Tailer Expirer Inventory RowReader ParallelReader FileRewriter Eraser CopyFinder CopySearcher VersionReporter Repairer Converter Remover IDOmitter TimeStore "
 	tableSink    = "Preflighter Inventory Selective Typer RowChecker RowReader TableRewriter Eraser Folder TopicBlocker RepeatedRewriter TableIdentifier Repairer Replacer Migrator Remover IDOmitter RowExpirer TimeStore "
 	postgresSink = tableSink + "Linked AccessChecker Waiter SourceTyper "
-	lakeSink     = tableSink + "Maintainer Divider RowScanner Digester BulkRewriter BulkEraser Sweeper VersionReporter Snapshotter KeyChecker KeyFinder Rereader CommitSharer TimeCarrier "
+	lakeSink     = tableSink + "Maintainer Divider RowScanner Digester BulkRewriter BulkEraser Sweeper VersionReporter Snapshotter KeyChecker KeyFinder Rereader CommitSharer TimeCarrier SuspectReporter "
 	brokerSink   = "Warner AccessChecker PartlyProbed "
 )
 

@@ -196,7 +196,6 @@ func (o *operator) loseDataFile() {
 	o.expectFindingUntilRepair(t)
 	if o.irreparable[t] {
 		o.acceptLosses()
-		o.audit() // a rewrite that leaves rows older than raw exits as incomplete, and ends no finding
 	}
 	o.expectNoFinding()
 	o.verify(settled)
