@@ -13,17 +13,14 @@ import (
 )
 
 // recordsMissed returns the lane.Options.Missed of a sink.
-func (s *Stream) recordsMissed(o *openStream, c *SinkConfig) func(context.Context, record.Partition, record.SpanSet, record.SpanSet, int64) error {
+func (s *Stream) recordsMissed(o *openStream, c *SinkConfig) func(context.Context, record.Partition, record.SpanSet, int64) error {
 	replica := sinks.KeepsLatest(c.Options)
 	if s.cfg.Sole() || !replica && s.cfg.whyNoTime(c) != "" {
 		return nil
 	}
 	var handled sync.Map // of record.SpanSet, by partition
-	return func(ctx context.Context, p record.Partition, covered, noted record.SpanSet, firstInRaw int64) error {
-		if covered.Len() == 0 && noted.Len() > 0 {
-			return s.recordDropped(ctx, o, c, p, noted)
-		}
-		offsets := missed.Offsets(covered, noted, firstInRaw)
+	return func(ctx context.Context, p record.Partition, covered record.SpanSet, firstInRaw int64) error {
+		offsets := missed.Offsets(covered, record.SpanSet{}, firstInRaw)
 		known, ok := handled.Load(p)
 		if offsets.Len() == 0 || ok && offsets.Difference(known.(record.SpanSet)).Len() == 0 {
 			return nil

@@ -112,6 +112,11 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 		Values:       values, Table: o.tables.Tap(c.Name), NotDurable: c.relaxed, Misfits: o.misfits, Traces: s.opt.Traces,
 		SkipsIDs: sync.OnceValue(func() bool { return skipsIDs(o.sinks, values) }), Gate: gate, Session: o.session, Metrics: s.opt.Metrics.Lanes, Log: s.log,
 	}
+	if options.Missed != nil {
+		options.Dropped = func(ctx context.Context, p record.Partition, known record.SpanSet) error {
+			return s.recordDropped(ctx, o, c, p, known)
+		}
+	}
 	if traits.Ordered {
 		i := len(o.lanes)
 		options.Lent = func(ctx context.Context, p record.Partition) bool {

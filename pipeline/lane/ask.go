@@ -278,8 +278,12 @@ func (l *Lane) Ask(ctx context.Context, p record.Partition) error {
 	if err == nil && isFirst {
 		noted, err = l.notedEarlier(ctx, p)
 	}
-	if err == nil && l.opt.Missed != nil { // before the next commit, with which an ordered sink covers a hole
-		err = ofRanges(l.opt.Missed(ctx, p, set, noted, first))
+	switch { // before the next commit, with which an ordered sink covers a hole
+	case err != nil:
+	case l.opt.Dropped != nil && set.Len() == 0 && noted.Len() > 0:
+		err = ofRanges(l.opt.Dropped(ctx, p, noted))
+	case l.opt.Missed != nil:
+		err = ofRanges(l.opt.Missed(ctx, p, set, first))
 	}
 	l.mu.Lock()
 	if err == nil {

@@ -52,8 +52,9 @@ type Options struct {
 	// Admit, if not nil, is asked before the sink gets its first rows of a partition. An error keeps them in raw.
 	Admit func(context.Context, record.Partition) error
 	// Missed, if set, gets the coverage that a table has reported, so that it can log the offsets before raw that the table lacks.
-	// noted is the coverage that was known before.
-	Missed func(ctx context.Context, p record.Partition, covered, noted record.SpanSet, firstInRaw int64) error
+	Missed func(ctx context.Context, p record.Partition, covered record.SpanSet, firstInRaw int64) error
+	// Dropped, if set, is called instead of Missed for a table that has none of the coverage that was known before.
+	Dropped func(ctx context.Context, p record.Partition, known record.SpanSet) error
 	// Suspect, if set, is told of a table that may be damaged, or of the whole sink by the empty name. It must not block.
 	Suspect func(table string)
 	// Gate holds the topics whose tables must first follow a migration of the source. It may be nil.

@@ -57,9 +57,14 @@ func tokensOfRules(rules map[string]string) map[string]string {
 	return rules
 }
 
-// Compare describes how the rows of a recorded plan differ from those of the configured one, for a topic whose values
+// Compare is CompareIn for a topic that no query names.
+func (t *Tap) Compare(ctx context.Context, hash string, stream *column.Shape) (change.Difference, error) {
+	return t.CompareIn(ctx, hash, "", stream)
+}
+
+// CompareIn describes how the rows of a recorded plan differ from those of the configured one, for a topic whose values
 // have this shape. The empty hash stands for no query.
-func (t *Tap) Compare(ctx context.Context, hash, topic string, stream *column.Shape) (change.Difference, error) {
+func (t *Tap) CompareIn(ctx context.Context, hash, topic string, stream *column.Shape) (change.Difference, error) {
 	d, err := t.compare(ctx, hash, topic, stream)
 	if cannotRun(err) {
 		return change.Difference{Other: true, Cause: "the queries cannot be compared: " + err.Error()}, nil

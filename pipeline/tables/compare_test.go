@@ -49,7 +49,7 @@ func edit(t *testing.T, was, now string) (*Tap, string) {
 
 func differenceOf(t *testing.T, was, now string) change.Difference {
 	tap, hash := edit(t, was, now)
-	d, err := tap.Compare(t.Context(), hash, "people", peopleShape)
+	d, err := tap.CompareIn(t.Context(), hash, "people", peopleShape)
 	if err != nil {
 		t.Fatal(err)
 	}

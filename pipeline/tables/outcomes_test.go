@@ -100,7 +100,7 @@ func TestEditOfAnyRuleChangesTheOutcomes(t *testing.T) {
 		"another column": {checkedTables("select n, n + 1 as more from orders", nil, rule), false},
 	} {
 		now := tapOf(t, New(c.tables, bucket, false), "checks")
-		d, err := now.Compare(t.Context(), was.Plan(), "people", offsetShape)
+		d, err := now.CompareIn(t.Context(), was.Plan(), "people", offsetShape)
 		if err != nil || d.Other != c.differs {
 			t.Errorf("after an edit of the %s, the difference is %+v: %v", name, d, err)
 		}

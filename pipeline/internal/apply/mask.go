@@ -275,7 +275,7 @@ func (a *executor) warnOfUnmasking(ctx context.Context, step *change.Step, tap *
 		if err != nil {
 			return err
 		}
-		fromStream, err := tap.Compare(ctx, "", topic.Topic, stream)
+		fromStream, err := tap.CompareIn(ctx, "", topic.Topic, stream)
 		if err != nil {
 			return err
 		}

@@ -68,7 +68,7 @@ func (r *rebuilder) differenceOf(ctx context.Context, old, now change.Settings, 
 		if err != nil {
 			return d, err
 		}
-		d, err = r.history().Compare(ctx, old[change.Query], p.Topic, stream)
+		d, err = r.history().CompareIn(ctx, old[change.Query], p.Topic, stream)
 		if err != nil {
 			return d, err
 		}
