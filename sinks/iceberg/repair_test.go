@@ -3,6 +3,7 @@ package iceberg
 import (
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stream-arrow/twgd/internal/client/iceberg/catalog"
@@ -118,20 +119,18 @@ func partitionType(_ *lake, x *repairtest.Table) {
 	x.Inspect("partitioning")
 }
 
-func TestAFileThatCompactionMissesIsAWarningUntilItSucceeds(t *testing.T) {
+func TestAFileThatCompactionMissesMakesItsTableASuspect(t *testing.T) {
 	l := newLake(t, startFake(t))
 	s := l.sink()
+	var suspect atomic.Pointer[string]
+	s.ReportSuspects(func(table string) { suspect.Store(&table) })
 	l.write(s, rows(p0, 0, 1))
-	file := localPath(l.dataFiles()[0].FilePath())
-	must(0, os.Rename(file, file+".away"))
+	must(0, os.Remove(localPath(l.dataFiles()[0].FilePath())))
 	for i := range int64(2 * compactAt) {
 		l.write(s, rows(p0, i+1, i+2))
 	}
-	if got := s.Warnings(); len(got) != 1 || !strings.Contains(got[0], l.name.String()) || !strings.Contains(got[0], "`twgd audit --values`, and then `twgd apply`") {
-		t.Errorf("the warnings are %q", got)
-	}
-	must(0, os.Rename(file+".away", file))
-	if err := s.Maintain(t.Context()); err != nil || len(s.Warnings()) > 0 {
-		t.Errorf("with the file restored, the warnings are %q: %v", s.Warnings(), err)
+	_ = s.Maintain(t.Context()) // it waits for the background work
+	if got := suspect.Load(); got == nil || *got != l.name.String() {
+		t.Errorf("the suspect is %v, want %s", got, l.name)
 	}
 }
