@@ -104,7 +104,7 @@ func (a *auditor) applicable(f *PartitionFacts, i int, counts []proof.Count) []p
 	return slices.DeleteFunc(slices.Clone(counts), func(c proof.Count) bool {
 		_, has := c.Rows[s.Name]
 		return !has || sinks.KeepsLatest(s.Sink) || c.From < f.Sinks[i].Deleted.To ||
-			c.Counted.Before(a.checkpoints[i].LossAccepted) || s.ExpectRowsFor > 0 && a.facts.At.Sub(c.Stored) > s.ExpectRowsFor
+			a.checkpoints[i].GaveUp(f.Partition, c) || s.ExpectRowsFor > 0 && a.facts.At.Sub(c.Stored) > s.ExpectRowsFor
 	})
 }
 

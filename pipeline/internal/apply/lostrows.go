@@ -280,7 +280,7 @@ func (s *Reader) addAppended(ctx context.Context, loss *oldLoss, c *SinkConfig, 
 	for _, count := range counts {
 		rows, known := count.Rows[c.Name]
 		rows -= rowless.Within(count.Span).Difference(record.NewSpanSet(count.Omitted...)).Len()
-		givenUp := count.Counted.Before(checkpoint.LossAccepted) || c.ExpectRowsFor > 0 && time.Since(count.Stored) > c.ExpectRowsFor
+		givenUp := checkpoint.GaveUp(p, count) || c.ExpectRowsFor > 0 && time.Since(count.Stored) > c.ExpectRowsFor
 		switch {
 		case givenUp, known && rows <= 0:
 			lost.Remove(count.Span)

@@ -297,6 +297,9 @@ func (r *rebuilder) noteRewrite(ctx context.Context, running bool) error {
 	if r.job.Spans == nil && r.job.Tables != nil { // what audits have proved about the other tables stays valid
 		rewrite.Offsets = rebuild.AllOffsets(r.job.Partitions)
 	}
+	if r.job.Tables != nil { // the old rows of the other tables are still counted
+		rewrite.Tables = r.job.Goal.Partitions
+	}
 	for _, done := range r.result.Sinks {
 		rewrite.Lossy = rewrite.Lossy || r.acceptsLoss() || len(done.Discarded) > 0
 	}

@@ -31,6 +31,8 @@ type Checkpoint struct {
 	Rewrite      string    `json:"rewrite,omitempty"` // changes when a rebuild starts or ends
 	Rewriting    bool      `json:"rewriting,omitempty"`
 	LossAccepted time.Time `json:"loss_accepted,omitzero"` // earlier row counts no longer apply
+	// LossAcceptedIn is LossAccepted for single partitions, by path.
+	LossAcceptedIn map[string]time.Time `json:"loss_accepted_in,omitempty"`
 	// Reshaped is when a rebuild last added or removed the sink's query. Earlier row counts may include rejected records,
 	// even if the sink now takes a derived table.
 	Reshaped time.Time `json:"reshaped,omitzero"`
@@ -56,6 +58,11 @@ type Progress struct {
 
 	// Erased has the missing rows that were attributed to erasures, by the first offset of their Count.
 	Erased map[int64]int64 `json:"erased,omitempty"`
+}
+
+// GaveUp reports whether a count of a partition no longer applies, because a later rebuild may have discarded its rows.
+func (c *Checkpoint) GaveUp(p record.Partition, count Count) bool {
+	return count.Counted.Before(c.LossAccepted) || count.Counted.Before(c.LossAcceptedIn[p.Path()])
 }
 
 // Invalidate makes audits compare some offsets again.
@@ -90,6 +97,8 @@ type Rewrite struct {
 	Offsets map[record.Partition]record.SpanSet // nil for all
 	Running bool
 	Lossy   bool // it may have discarded rows that are older than raw
+	// Tables has the partitions of the tables that it concerns, or is nil for the whole sink.
+	Tables []record.Partition
 	// Reshapes means that from or unnest was added or removed.
 	Reshapes bool
 }
@@ -102,7 +111,7 @@ func (s Store) NoteRewrite(ctx context.Context, sink string, r Rewrite) error {
 	}
 	c.Rewrite, c.Rewriting = rand.Text(), r.Running
 	if r.Lossy {
-		c.LossAccepted = time.Now().UTC()
+		c.acceptLoss(r.Tables, time.Now().UTC())
 	}
 	if r.Reshapes {
 		c.Reshaped = time.Now().UTC()
@@ -118,6 +127,19 @@ func (s Store) NoteRewrite(ctx context.Context, sink string, r Rewrite) error {
 		}
 	}
 	return write(ctx, s.Bucket, s.checkpointKey(sink), c)
+}
+
+func (c *Checkpoint) acceptLoss(partitions []record.Partition, now time.Time) {
+	if partitions == nil {
+		c.LossAccepted, c.LossAcceptedIn = now, nil
+		return
+	}
+	if c.LossAcceptedIn == nil {
+		c.LossAcceptedIn = map[string]time.Time{}
+	}
+	for _, p := range partitions {
+		c.LossAcceptedIn[p.Path()] = now
+	}
 }
 
 type object[T any] struct {

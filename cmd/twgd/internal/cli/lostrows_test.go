@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/pipeline/audit"
 )
 
 const maskedEmail = "select * replace (md5(email) as email) from orders"
@@ -183,4 +184,20 @@ func TestRepairLeavesOutATableThatItCannotInspect_Slow(t *testing.T) {
 	l.must(os.Remove(upgrade))
 	l.run(exit.Done, "plan --check")
 	l.run(exit.Done, "audit --values --strict")
+}
+
+func TestLossyRepairOfOneTableKeepsTheCountsOfTheOthers_Slow(t *testing.T) {
+	t.Parallel()
+	l := newDamageLab(t, "delta", deltaTables)
+	l.load()
+	l.expireRaw()
+	deleteFile(l)
+	if code, stdout, stderr := l.twgd("apply", "--yes", "--allow-loss", "-c", l.file); code != exit.Done && code != exit.Audit {
+		t.Fatalf("the repair ends with %d:\n%s%s", code, stdout, stderr)
+	}
+	report := decode[[]audit.Report](l.lab, exit.Done, "audit", "--rows", "-c", l.file)[0]
+	chain := decode[[]chainInfo](l.lab, exit.Done, "raw", "ls", "--topic", spared, "-c", l.file)[0]
+	if got := report.Sinks[0].ExpiredCounted; got != chain.Genesis || got == 0 {
+		t.Errorf("the audit has counted the rows of %d old offsets, want the %d of the other table", got, chain.Genesis)
+	}
 }
