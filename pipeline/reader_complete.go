@@ -83,11 +83,13 @@ func (s *RawReader) Await(ctx context.Context, q WaitRequest, report func(Comple
 	for round := 1; ; round++ {
 		result := WaitResult{Completeness: w.check(ctx)}
 		result.Findings = w.describeFindings()
-		if !result.Through.Before(q.Through) {
+		const confirmingRound = 2 // a source may vouch for its position only in the next round
+		timedOut := round >= confirmingRound && !time.Now().Before(q.Deadline)
+		unexplained := timedOut && result.Through.IsZero() && result.Damage() == nil // as after a table was dropped
+		if unexplained || !result.Through.Before(q.Through) {
 			result = w.review(ctx, result.Completeness)
 		}
-		const confirmingRound = 2 // a source may vouch for its position only in the next round
-		if !result.Through.Before(q.Through) || round >= confirmingRound && !time.Now().Before(q.Deadline) {
+		if timedOut || !result.Through.Before(q.Through) {
 			return result, nil
 		}
 		if round >= confirmingRound {
@@ -214,7 +216,7 @@ func (w *waiter) describeFindings() []Finding {
 	return slices.Concat(w.stored, w.unstored).OfTable(w.Topic, w.names.TableOf).Describe(w.names)
 }
 
-// review inspects tables whose offsets are complete. Damage withdraws their time.
+// review inspects the tables. Damage withdraws their time.
 func (w *waiter) review(ctx context.Context, c Completeness) WaitResult {
 	review, d := w.raw.review(ctx, w.index, w.Topic, w.names.TableOf)
 	w.inspectedAt, w.unstored = time.Now(), d.Found
@@ -233,6 +235,10 @@ func (w *waiter) review(ctx context.Context, c Completeness) WaitResult {
 func (s *RawReader) review(ctx context.Context, i int, topic string, tableOf func(topic string) string) (review Review, _ apply.Detection) {
 	selected := func(other string) bool { return topic == "" || tableOf(other) == tableOf(topic) }
 	d := s.inspect(ctx, apply.Search{Sink: s.Config.Sinks[i].Name, Selected: selected, Quick: true})
+	review.Lacking = d.Lacking
+	if d.Limit != "" {
+		review.NotChecked = append(review.NotChecked, "whether rows are missing: "+d.Limit)
+	}
 	for _, why := range d.Unchecked {
 		review.NotChecked = append(review.NotChecked, "whether rows or files are missing: "+why)
 	}

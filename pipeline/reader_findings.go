@@ -78,7 +78,7 @@ func (s *RawReader) inspect(ctx context.Context, search apply.Search) apply.Dete
 	return d
 }
 
-// countRows returns the findings of an audit that counts the rows of sink i.
+// countRows returns the findings about missing rows of an audit that counts those of sink i.
 func (s *RawReader) countRows(ctx context.Context, i int) ([]change.Finding, error) {
 	o := s.Config.countingRows(i)
 	o.Confirm, o.HideValues = true, true
@@ -87,7 +87,9 @@ func (s *RawReader) countRows(ctx context.Context, i int) ([]change.Finding, err
 	if err == nil && len(report.Unchecked) > 0 {
 		err = errors.New(report.Unchecked[0].Text)
 	}
-	return findings.Audit{Options: &o, Report: &report, Began: began}.Check(standing.State{}).Found, err
+	found := findings.Audit{Options: &o, Report: &report, Began: began}.Check(standing.State{}).Found
+	missing := []string{change.Lost, change.RowsMissing, change.OldRowsMissing} // an edit that is not applied yet may explain the others
+	return slices.DeleteFunc(found, func(f change.Finding) bool { return !slices.Contains(missing, f.Kind) }), err
 }
 
 // countingRows returns the options of an audit that finds the missing rows of sink i.

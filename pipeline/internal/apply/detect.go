@@ -6,11 +6,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/proof"
 	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
+	"github.com/stream-arrow/twgd/sinks"
 )
 
 // This file turns the inspection that a plan makes into findings, for nodes and for `twgd wait`.
@@ -22,8 +24,12 @@ type Detection struct {
 	Details []string
 	// Suspect means that rows may be missing, which only an audit can confirm.
 	Suspect bool
+	// Lacking describes a table that has lost committed offsets, which its lane writes again. It may be empty.
+	Lacking string
 	// Unchecked says why tables were left out.
 	Unchecked []string
+	// Limit says what no inspection of these tables can notice, if a user would expect it to. It may be empty.
+	Limit string
 
 	topics []string // of the damaged tables
 }
@@ -55,6 +61,7 @@ func (s *Reader) Detect(ctx context.Context, search Search) (Detection, error) {
 	}
 	second.Found = missingInBoth(first.Found, second.Found)
 	second.Suspect = second.Suspect || first.Suspect
+	second.Lacking = first.Lacking
 	second.Unchecked = append(first.Unchecked, second.Unchecked...)
 	after, err := proofs.Load(ctx, search.Sink)
 	erasing, erasingErr := forget.Pending(ctx, s.Bucket, s.Config.Name)
@@ -139,13 +146,31 @@ func (s *Reader) lookForDamage(ctx context.Context, search Search) (d Detection,
 		allFilled = allFilled && t.Opened && len(t.Damage) == 0 // a table that its lane is refilling may be empty
 	}
 	if allFilled && written > 0 && len(d.Found)+len(d.Unchecked) == 0 {
-		suspicion, err := r.suspectEmptiness(ctx, written)
-		d.Suspect = d.Suspect || suspicion != ""
-		if err != nil {
+		if err := r.lookForEmptiness(ctx, written, &d); err != nil {
 			d.Unchecked = append(d.Unchecked, ReasonOf(err))
 		}
 	}
 	return d, ctx.Err()
+}
+
+// lookForEmptiness sets d.Suspect if a table that has its coverage may have been emptied. Nothing cheap tells a truncated
+// replica in a database from one whose rows were all replaced, so its keys are counted if the stream is small.
+func (r *rebuilder) lookForEmptiness(ctx context.Context, written int64, d *Detection) error {
+	suspicion, err := r.suspectEmptiness(ctx, written)
+	d.Suspect = d.Suspect || suspicion != ""
+	if err != nil || d.Suspect || !sinks.KeepsLatest(r.job.Sink) || ability.Of(r.job.Sink).BulkRewriter != nil {
+		return err
+	}
+	extents, err := r.Extents(ctx)
+	var offsets int64
+	for _, span := range extents {
+		offsets += span.Len()
+	}
+	d.Suspect = err == nil && offsets <= smallStream
+	if err == nil && !d.Suspect {
+		d.Limit = "in a stream of this size, only `twgd audit --rows` notices a truncated replica"
+	}
+	return err
 }
 
 // selectTables returns the tables that have a selected topic. All selected folders of a file sink count as one table.
@@ -173,6 +198,8 @@ func (d *Detection) add(t *rebuild.TableState, j *rebuild.Job, began time.Time) 
 				d.Found = append(d.Found, f)
 			}
 		}
+	case lacksOffsets && len(t.Damage) > 0:
+		d.Lacking = t.Damage[0]
 	case lacksOffsets:
 	case len(t.Damage) > t.Uncertain:
 		f.Kind, f.Depth = change.Unsound, change.Values

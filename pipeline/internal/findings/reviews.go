@@ -14,6 +14,8 @@ type Review struct {
 	Findings []change.Report `json:"findings,omitempty"`
 	// Rejected counts the records that the sink has rejected, and still lacks. It is nil if they were not counted.
 	Rejected *int64 `json:"rejected"`
+	// Lacking describes a table that has lost committed rows, which nodes write again once they notice that.
+	Lacking string `json:"lacking,omitempty"`
 	// NotChecked says what could not be inspected, and why.
 	NotChecked []string `json:"not_checked,omitempty"`
 }

@@ -38,6 +38,9 @@ var accidents = []accident{
 	{name: "a row is deleted", sinks: []string{"postgres"}, kind: "rows_missing", class: damage, happen: then(executes("DELETE FROM hit WHERE id = 2"), audits("--rows"))},
 	{name: "a table is truncated", sinks: []string{"postgres"}, kind: "rows_missing", class: damage, happen: then(executes("TRUNCATE hit"), waits)},
 	{name: "a table is dropped", sinks: []string{"postgres"}, kind: "unsound", class: damage, happen: then(executes("DROP TABLE hit"), audits(""))},
+	{name: "a wait misses a table", sinks: []string{"postgres"}, kind: "unsound", class: damage, happen: then(executes("DROP TABLE hit"), waits)},
+	{name: "a truncated replica gets new rows", sinks: []string{"postgres"}, kind: "rows_missing", class: damage,
+		prepare: func(l *damageLab) { l.options = ", keep: latest" }, happen: then(executes("TRUNCATE hit"), loadMore, waits)},
 
 	{name: "old rows are lost and restored", sinks: []string{"parquet"}, kind: "old_rows_missing", class: damage,
 		happen: then((*damageLab).expireRaw, moveFileAway, audits("--rows")), correct: moveFileBack},

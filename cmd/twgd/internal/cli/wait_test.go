@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/objstore/storetest"
 )
 
@@ -86,4 +87,22 @@ func TestWaitForOneTopicCostsNoMoreAmongTenTimesTheTables_Slow(t *testing.T) {
 			m.run(exit.Done, "wait s/lake --topic t0 --through "+through)
 		})
 	}
+}
+
+func TestRemoteWaitDoesNotBelieveATimeFromBeforeARollback_Slow(t *testing.T) {
+	t.Parallel()
+	l := newDamageLab(t, "delta", deltaTables)
+	l.load()
+	bucket, err := objstore.Open(l.Context(), "file://"+l.dir+"/db/"+hit, objstore.Options{})
+	l.must(err)
+	defer bucket.Close()
+	rollBack, err := deltaSavepoint(l.Context(), bucket)
+	l.must(err)
+	l.load()
+	l.start(l.file)
+	l.until("the node knows a time", func() bool { return !l.status().Sinks[0].Through.IsZero() })
+	l.run(exit.Done, "sink pause s/db") // so that its lane does not refill the table
+	l.until("the sink is paused", func() bool { return l.status().Sinks[0].State == "paused" })
+	l.must(rollBack())
+	l.wants(exit.Audit, []string{"rolled back, and lacks 2 offsets"}, append(strings.Fields(waitLine(hit, l.through)), "--url", "http://"+l.node.Address())...)
 }

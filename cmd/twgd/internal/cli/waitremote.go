@@ -94,6 +94,8 @@ func askReview(ctx context.Context, client *admin.Client, t *waitTarget, stream 
 			result.Review = *answer.Review
 			if damage := result.Damage(); damage != nil {
 				result.Completeness = pipeline.Completeness{HeldBy: damage.String()}
+			} else if result.Lacking != "" { // the status has a time from before that
+				result.Completeness = pipeline.Completeness{HeldBy: result.Lacking}
 			}
 			return result
 		}
@@ -131,7 +133,7 @@ func completenessOf(stream *pipeline.Status, k *pipeline.SinkStatus, topic strin
 		c = topicCompleteness(stream, k, topic)
 	}
 	if c.HeldBy == "" && c.Through.IsZero() {
-		c.HeldBy = "no node reports a time yet; that takes a minute after a start, and needs twgd 0.6.0"
+		c.HeldBy = "no node reports a time yet; that takes a minute after a start or an apply"
 	} else if c.HeldBy == "" {
 		c.HeldBy = "the nodes advance it twice a minute"
 	}
