@@ -154,10 +154,16 @@ func (s *RawReader) withdrawTimesOf(ctx context.Context, c *SinkConfig, damage f
 	return err
 }
 
-// AcceptFindings accepts the open findings of a kind, and returns them. topic is empty for all. It refuses to accept what
-// `twgd apply` can repair.
-func (s *RawReader) AcceptFindings(ctx context.Context, kind, topic string) (accepted []Finding, _ error) {
-	selected := func(f change.Finding) bool { return f.Kind == kind && (topic == "" || f.Topic == topic) }
+// AcceptFindings accepts the open findings of a kind, and returns them. sink and topic are empty for all. It refuses to
+// accept what `twgd apply` can repair.
+func (s *RawReader) AcceptFindings(ctx context.Context, kind, sink, topic string) (accepted []Finding, _ error) {
+	sink = s.Config.SinkID(sink)
+	if sink != "" && !slices.Contains(s.Config.SinkNames(), sink) {
+		return nil, &RequestError{Text: fmt.Sprintf("stream %s has no sink %q", s.Config.DisplayName(), sink)}
+	}
+	selected := func(f change.Finding) bool {
+		return f.Kind == kind && (sink == "" || f.Sink == sink) && (topic == "" || f.Topic == topic)
+	}
 	state, err := s.findingLog().Load(ctx)
 	if err != nil {
 		return nil, err

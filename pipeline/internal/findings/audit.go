@@ -134,19 +134,20 @@ func (a Audit) Amend(state standing.State, stream string) {
 		}
 		return false
 	})
-	for _, f := range state.Open() {
+	open := state.Open()
+	for _, f := range open {
 		about := subject{f.Kind, f.Sink, f.Topic}
 		if !reported[about] && (f.Sink == "" || a.verdictOf(f.Sink) != nil) {
 			reported[about] = true
-			a.repeat(f, stream)
+			a.repeat(slices.DeleteFunc(slices.Clone(open), func(other change.Finding) bool { return about != subject{other.Kind, other.Sink, other.Topic} }), stream)
 		}
 	}
 	a.restate()
 }
 
-// repeat adds an earlier finding to the report.
-func (a Audit) repeat(f change.Finding, stream string) {
-	r, place := a.Report, "raw"
+// repeat adds earlier findings with the same kind, sink and topic to the report.
+func (a Audit) repeat(group List, stream string) {
+	r, f, place := a.Report, *group.Worst(), "raw"
 	if f.Sink != "" {
 		place = "sink " + f.Sink
 	}
@@ -154,7 +155,7 @@ func (a Audit) repeat(f change.Finding, stream string) {
 		place += ", topic " + termtext.Line(f.Topic)
 	}
 	repeated := audit.Finding{Kind: change.Unrepaired, Sink: f.Sink, Topic: f.Topic,
-		Text: fmt.Sprintf("%s: %s (%s), which this audit could not disprove; %s", place, symptom(f), f.Origin(), a.withFile(remedy(f, stream)))}
+		Text: fmt.Sprintf("%s: %s (%s), which this audit could not disprove; %s", place, symptom(group), f.Origin(), a.withFile(remedy(f, stream)))}
 	if f.Repairable() {
 		repeated.Remedy = a.withFile("twgd apply -c FILE --stream " + termtext.ShellWord(stream))
 	}

@@ -23,13 +23,14 @@ func (l List) Describe(names Names) []change.Report {
 		kind, topic string
 		class       change.Class
 	}
-	var reports []change.Report
-	seen := map[subject]bool{}
+	groups := map[subject]List{}
 	for _, f := range l {
-		if about := (subject{f.Kind, f.Topic, f.Class()}); !seen[about] {
-			seen[about] = true
-			reports = append(reports, describe(f, names))
-		}
+		about := subject{f.Kind, f.Topic, f.Class()}
+		groups[about] = append(groups[about], f)
+	}
+	var reports []change.Report
+	for _, group := range groups {
+		reports = append(reports, describe(group, names))
 	}
 	return Merge(reports)
 }
@@ -48,7 +49,9 @@ func Merge(reports ...[]change.Report) []change.Report {
 // conditions says what each class means for a table.
 var conditions = map[change.Class]string{change.Damage: "is damaged", change.Loss: "is incomplete", change.Doubt: "may be wrong"}
 
-func describe(f change.Finding, names Names) change.Report {
+// describe describes findings with the same kind, class and topic.
+func describe(group List, names Names) change.Report {
+	f := group[0]
 	r := change.Report{Class: f.Class(), Kind: f.Kind, Sink: names.Sink, Topic: f.Topic, Detector: cmp.Or(f.Detector, change.AnAudit),
 		Since: cmp.Or(f.First, f.At), Remedy: remedy(f, names.Stream), Repairable: f.Repairable()}
 	place := "sink " + names.Sink
@@ -58,18 +61,31 @@ func describe(f change.Finding, names Names) change.Report {
 	if r.Table != "" {
 		place = "table " + termtext.Line(r.Table) + " of " + place
 	}
-	r.Text = fmt.Sprintf("%s %s: %s", place, conditions[r.Class], symptom(f))
+	r.Text = fmt.Sprintf("%s %s: %s", place, conditions[r.Class], symptom(group))
 	return r
 }
 
-// symptom says what is wrong, and where if that helps with the remedy.
-func symptom(f change.Finding) string {
+// symptom says what is wrong according to findings of one kind, and where if that helps with the remedy.
+func symptom(group List) string {
+	f := group[0]
 	text := change.KindOf(f.Kind).Symptom
-	if f.Count > 0 {
-		text += " (" + plural.Count(f.Count, "row") + ")"
+	rows := map[int32]int64{} // by partition, whose findings may overlap
+	for _, each := range group {
+		rows[each.Subject().Partition] = max(rows[each.Subject().Partition], each.Count)
 	}
-	if !f.Repairable() && f.Partition != nil && f.Span != nil {
-		text += fmt.Sprintf(" at offsets %v of %s/%d", *f.Span, termtext.Line(f.Topic), *f.Partition)
+	var total int64
+	for _, count := range rows {
+		total += count
+	}
+	if total > 0 {
+		text += " (" + plural.Count(total, "row") + ")"
+	}
+	if f.Repairable() || f.Partition == nil || f.Span == nil {
+		return text
+	}
+	text += fmt.Sprintf(" at offsets %v of %s/%d", *f.Span, termtext.Line(f.Topic), *f.Partition)
+	if len(group) > 1 {
+		text += ", and in " + plural.Count(len(group)-1, "other range")
 	}
 	return text
 }
@@ -83,6 +99,9 @@ func remedy(f change.Finding, stream string) string {
 	}
 	if f.Kind == change.Gap {
 		return "to let the table count as complete without them, run `" + accept + "`"
+	}
+	if f.Sink != "" {
+		accept += " --sink " + termtext.ShellWord(f.Sink)
 	}
 	accept = "to accept it as it is, run `" + accept + " --kind " + termtext.ShellWord(f.Kind) + "`"
 	audit := "`" + AuditCommand(f.Depth, f.Reach) + " --stream " + termtext.ShellWord(stream) + "`"

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/change/standing"
 	"github.com/stream-arrow/twgd/internal/objstore/storetest"
+	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/audit"
 	"github.com/stream-arrow/twgd/pipeline/internal/gaps"
 	"github.com/stream-arrow/twgd/pipeline/internal/verdicts"
@@ -91,6 +93,20 @@ func TestFindingConcernsTheTopicsThatShareItsTable(t *testing.T) {
 		if got := (List{changed, ofSource}).OfTable(topic, tableOf); len(got) != want {
 			t.Errorf("topic %q has the findings %+v", topic, got)
 		}
+	}
+}
+
+func TestReportCountsTheRowsOfAllPartitionsAndAcceptsOnlyItsSink(t *testing.T) {
+	var list List
+	for partition, rows := range []int64{11, 15} {
+		f := oldRows
+		f.Partition, f.Span, f.Count = new(int32(partition)), &record.Span{To: 16}, rows
+		list = append(list, f)
+	}
+	got := list.Describe(Names{Stream: "s", Sink: "db", TableOf: func(string) string { return "" }})
+	const want = "sink db is damaged: rows that are older than raw are missing (26 rows) at offsets [0, 16) of a/0, and in 1 other range"
+	if len(got) != 1 || got[0].Text != want || !strings.Contains(got[0].Remedy, "--topic a --sink db --kind old_rows_missing`") {
+		t.Errorf("the reports are %+v", got)
 	}
 }
 

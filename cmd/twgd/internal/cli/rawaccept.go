@@ -25,9 +25,13 @@ func (prog *Program) rawAcceptGapsCommand() *cobra.Command {
 		Example: "  twgd raw accept-gaps -c twgd.yaml --stream orders --topic orders",
 	}
 	kind := cmd.Flags().String("kind", change.Gap, "accept the findings of this `kind`, which `twgd status` and `twgd plan` name")
+	sink := cmd.Flags().String("sink", "", "with --kind: this sink only")
 	return prog.reading(cmd, func(cmd *cobra.Command, s *pipeline.RawReader, partitions []record.Partition) error {
 		if *kind != change.Gap {
-			return acceptFindings(cmd, s, *kind)
+			return acceptFindings(cmd, s, *kind, *sink)
+		}
+		if *sink != "" {
+			return exit.With(exit.Usage, errors.New("lost records are accepted for all sinks; omit --sink, or add --kind"))
 		}
 		if err := s.Config.NeedsRaw(); err != nil {
 			return exit.With(exit.Usage, err)
@@ -50,11 +54,11 @@ func (prog *Program) rawAcceptGapsCommand() *cobra.Command {
 	})
 }
 
-func acceptFindings(cmd *cobra.Command, s *pipeline.RawReader, kind string) error {
+func acceptFindings(cmd *cobra.Command, s *pipeline.RawReader, kind, sink string) error {
 	if cmd.Flags().Changed("partition") {
 		return exit.With(exit.Usage, errors.New("--kind accepts the findings of whole topics; omit --partition"))
 	}
-	accepted, err := s.AcceptFindings(cmd.Context(), kind, cmd.Flag("topic").Value.String())
+	accepted, err := s.AcceptFindings(cmd.Context(), kind, sink, cmd.Flag("topic").Value.String())
 	if errors.As(err, new(*pipeline.RequestError)) {
 		return exit.With(exit.Usage, errors.New(nodeconfig.CompleteHints(err.Error(), cmd.Flag("config").Value.String())))
 	} else if err != nil {
