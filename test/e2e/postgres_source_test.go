@@ -145,6 +145,8 @@ func blocksWithoutSlot(t *testing.T, server *servers.PostgresServer) {
 	b.twgd(0, "validate --connect")
 	b.twgd(0, "run --once -o json", `"gaps": 1`)
 	b.exec("INSERT INTO items VALUES (3, 'c')")
+	b.twgd(3, "run --once --strict", "records are lost", "twgd raw accept-gaps")
+	b.twgd(0, "raw accept-gaps --stream s --topic public.items")
 	b.twgd(0, "run --once --strict")
 	b.equal("public.items")
 	if got := b.operations("public.items"); got != "rrtrc" {

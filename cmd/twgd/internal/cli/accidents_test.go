@@ -18,9 +18,8 @@ import (
 )
 
 var (
-	lakes     = []string{"iceberg", "delta"}
-	fileSinks = []string{"iceberg", "delta", "parquet"}
-	allSinks  = []string{"iceberg", "delta", "parquet", "postgres"}
+	lakes    = []string{"iceberg", "delta"}
+	allSinks = []string{"iceberg", "delta", "parquet", "postgres"}
 )
 
 // accidents has at least one for each kind of finding. Those that do not depend on the sink happen to only one kind.
