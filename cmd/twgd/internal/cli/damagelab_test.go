@@ -97,7 +97,11 @@ func icebergTables(l *damageLab) destination {
 	server := httptest.NewServer(catalog)
 	l.Cleanup(server.Close)
 	return destination{options: fmt.Sprintf(`catalog: {uri: %q}, table: "shop.{topic}"`, server.URL), storedTime: func(topic string) time.Time {
-		return parseStored(catalog.Current("shop", topic).Summary[timeKey])
+		current := catalog.Current("shop", topic)
+		if current == nil { // the table was dropped, and has no new snapshot yet
+			return time.Time{}
+		}
+		return parseStored(current.Summary[timeKey])
 	}}
 }
 
