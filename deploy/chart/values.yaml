@@ -40,6 +40,7 @@ version: 1
 #   orders:
 #     source: {kafka: {brokers: [kafka:9092], topics: [orders], group: twgd-orders}}
 #     raw: {to: "s3://bucket/raw?region=eu-central-1"}
+#     audit: {time_share: 0.8} # lets background audits keep up with a busy stream
 #     sinks:
 #       - {name: db, heartbeat: 1h, postgres: {dsn: "${PG_DSN}", table: orders}}
 streams: {}

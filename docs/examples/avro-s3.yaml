@@ -8,6 +8,7 @@ streams:
     raw: {to: "s3://bucket/raw?region=eu-central-1", retain: 90d}
     quarantine: {retain: 90d}
     decode: {value: {registry: main}}
+    audit: {time_share: 0.8}
     sinks:
       - {name: lake, parquet: {to: "s3://bucket/lake?region=eu-central-1", rows: typed, roll: {age: 10m}}}
       - {name: db, postgres: {dsn: "${PG_DSN}", table: orders, rows: typed}}

@@ -10,5 +10,6 @@ streams:
   - name: orders
     source: {kafka: {brokers: [kafka:9092], topics: [orders], group: twgd-orders}}
     raw: {to: "s3://bucket/raw?region=eu-central-1"}
+    audit: {time_share: 0.8}
     sinks:
       - {name: lake, parquet: {to: "s3://bucket/lake?region=eu-central-1"}}

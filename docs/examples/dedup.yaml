@@ -8,5 +8,6 @@ streams:
     decode: {value: {format: json, columns: {request_id: uuid, amount: "decimal(12,2)"}}}
     contract: {unique: true}
     dedup: {mode: drop, on: fields, fields: [request_id]}
+    audit: {time_share: 0.8}
     sinks:
       - {name: db, postgres: {dsn: "${PG_DSN}", table: payments, rows: typed}}

@@ -297,3 +297,13 @@ func TestLongUnreadRecordsFailAStrictAudit(t *testing.T) {
 	w.opt.Broker, w.opt.EndToEnd = broker{}, true
 	w.wants("no longer listed", strict, "unaccounted; uncompared")
 }
+
+func TestLargerBudgetCostsAQuietStreamNothing_Slow(t *testing.T) {
+	h := newHistory(t, 62_000)
+	h.coverage, h.opt.Budget = set(0, 60_000), 1000*time.Hour
+	h.wants("the first audit", "accounted", 60_000, 60_000)
+	h.coverage = set(0, 61_000)
+	h.wants("with time", "accounted", 1000+leastRound, 61_000)
+	h.coverage, h.opt.Budget = set(0, 62_000), time.Nanosecond
+	h.wants("without time", "accounted", 1000+leastRound, 62_000)
+}

@@ -44,7 +44,7 @@ func (b *bench) auditsAfter(ctx context.Context, history int) (seconds []float64
 		}
 		if history == b.records {
 			const every = 100 * time.Second // the shortest whose budget is the same share as by default
-			c, share, err := b.auditInNode(ctx, dir, stream, every)
+			c, share, err := b.auditInNode(ctx, dir, stream, every, 0)
 			if err != nil {
 				return err
 			}
@@ -66,7 +66,7 @@ func (b *bench) auditsAfter(ctx context.Context, history int) (seconds []float64
 			if _, err := b.runOnce(ctx, dir, stream); err != nil {
 				return err
 			}
-			c, share, err := b.auditInNode(ctx, dir, stream, 4*time.Second)
+			c, share, err := b.auditInNode(ctx, dir, stream, 4*time.Second, 0)
 			if err != nil || share < 1 {
 				return errors.Join(fmt.Errorf("the verified share is %v", share), err)
 			}
@@ -77,9 +77,13 @@ func (b *bench) auditsAfter(ctx context.Context, history int) (seconds []float64
 	return seconds, err
 }
 
-// auditInNode starts a node, and returns the cost of its first audit and the verified share.
-func (b *bench) auditInNode(ctx context.Context, dir, stream string, every time.Duration) (c cost, share float64, err error) {
-	n, err := launch(b.twgd, dir, "id: bench", fmt.Sprintf("streams:%s    audit: {every: %v}\n", stream, every), nil)
+// auditInNode starts a node, and returns the cost of its first audit and the verified share. A timeShare of 0 is the default.
+func (b *bench) auditInNode(ctx context.Context, dir, stream string, every time.Duration, timeShare float64) (c cost, share float64, err error) {
+	options := fmt.Sprintf("every: %v", every)
+	if timeShare > 0 { // the baseline may not know the key
+		options += fmt.Sprintf(", time_share: %v", timeShare)
+	}
+	n, err := launch(b.twgd, dir, "id: bench", fmt.Sprintf("streams:%s    audit: {%s}\n", stream, options), nil)
 	if err != nil {
 		return c, 0, err
 	}

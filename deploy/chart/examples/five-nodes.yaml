@@ -17,6 +17,7 @@ streams:
     source: {kafka: {brokers: [kafka:9092], topics: [orders], group: twgd-orders}}
     raw: {to: "s3://bucket/raw?region=eu-central-1"}
     rollback: wait
+    audit: {time_share: 0.4} # the streams share 80% of one core
     sinks:
       - {name: lake, heartbeat: 1h, parquet: {to: "s3://bucket/lake?region=eu-central-1"}}
       - {name: db, heartbeat: 1h, postgres: {dsn: "${PG_DSN}", table: orders}}
@@ -24,6 +25,7 @@ streams:
     source: {kafka: {brokers: [kafka:9092], topics: [clicks], group: twgd-clicks}}
     raw: {to: "s3://bucket/raw?region=eu-central-1"}
     rollback: wait
+    audit: {time_share: 0.4} # the streams share 80% of one core
     sinks:
       - {name: lake, heartbeat: 1h, parquet: {to: "s3://bucket/lake?region=eu-central-1"}}
 serviceAccount: {name: twgd} # its IAM role grants access to the bucket

@@ -10,6 +10,7 @@ streams:
     source: {kafka: {brokers: [kafka:9092], topics: [orders], group: twgd-orders}}
     raw: {to: file:///var/lib/twgd/raw}
     rollback: wait
+    audit: {time_share: 0.8}
     sinks:
       - {name: db, heartbeat: 1h, postgres: {dsn: "${PG_DSN}", table: orders}}
 secrets: [twgd-http]

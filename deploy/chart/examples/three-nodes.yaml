@@ -19,6 +19,7 @@ streams:
         sasl: {mechanism: SCRAM-SHA-512, username: twgd, password: "${file:/etc/twgd/secrets/twgd-kafka/password}"}
     raw: {to: "s3://bucket/raw?region=eu-central-1"}
     rollback: wait
+    audit: {time_share: 0.8}
     sinks:
       - {name: lake, heartbeat: 1h, parquet: {to: "s3://bucket/lake?region=eu-central-1"}}
 secrets: [twgd-http, twgd-kafka]

@@ -69,6 +69,7 @@ func (d *draft) render() string {
 	}
 	y.line(2, "raw: {to: %s} # keeps every record, so that tables can be audited and rebuilt", scalar(string(d.raw)))
 	y.line(2, "rollback: wait # an older copy of this file cannot undo an applied edit, such as a mask")
+	y.line(2, "audit: {time_share: 0.8} # background audits may use 80%% of a core, if new records need that")
 	d.renderDecode(&y)
 	y.line(2, "sinks:")
 	d.renderSink(&y)
