@@ -67,7 +67,7 @@ var sections = slices.Concat([]section{{"raw", measureRaw}, {"parquet", measureP
 const peers = "peers"
 
 // aloneSections need no Kafka; dedup compares with Redis where that can be had.
-var aloneSections = []section{{"dedup", measureDedup}, {"latest", measureLatest}, {"upserts", measureUpserts}, {"largetable", measureLargeTable}, {"compaction", measureCompaction}, {"history", measureHistory}, {"erasures", measureErasures}, {"periods", measurePeriods}, {"push", measurePush}, {"files", measureFiles}, {"sharing", measureSharing}, {"icebergsource", measureIcebergSource}, {"flight", measureFlight}, {"pgsource", measurePostgresSource}, {"pgcopy", measurePostgresCopy}, {"pulsar", measurePulsar}, {"rabbitmq", measureRabbitMQ}, {"amqp", measureAMQP}, {"protobuf", measureProtobuf}, {"web", measureWeb},
+var aloneSections = []section{{"dedup", measureDedup}, {"latest", measureLatest}, {"upserts", measureUpserts}, {"largetable", measureLargeTable}, {"scattered", measureScattered}, {"compaction", measureCompaction}, {"history", measureHistory}, {"erasures", measureErasures}, {"periods", measurePeriods}, {"push", measurePush}, {"files", measureFiles}, {"sharing", measureSharing}, {"icebergsource", measureIcebergSource}, {"flight", measureFlight}, {"pgsource", measurePostgresSource}, {"pgcopy", measurePostgresCopy}, {"pulsar", measurePulsar}, {"rabbitmq", measureRabbitMQ}, {"amqp", measureAMQP}, {"protobuf", measureProtobuf}, {"web", measureWeb},
 	{"topics10", measureTopics(10, deltaTables, icebergTables)},
 	{"topics100", measureTopics(100, deltaTables, icebergTables, separateStreams)},
 	{"topics1000", measureTopics(1000, deltaTables, icebergTables)},
