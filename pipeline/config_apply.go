@@ -106,7 +106,8 @@ func (p parts) Settings(derived apply.Tables) map[string]change.Settings { retur
 
 func (p parts) Emptied(ctx context.Context, r *apply.Reader, sink string) bool {
 	// Other errors say that all records were rejected, or that the sink cannot be compared before it is rebuilt.
-	return errors.Is(p.reader(r).auditEmptySink(ctx, p.index(sink)), errEmptied)
+	_, err := p.reader(r).auditEmptySink(ctx, p.index(sink))
+	return errors.Is(err, errEmptied)
 }
 
 func (p parts) Renames(ctx context.Context, r *apply.Reader) ([]change.Step, error) {

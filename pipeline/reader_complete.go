@@ -82,10 +82,10 @@ func (s *RawReader) Await(ctx context.Context, q WaitRequest, report func(Comple
 	}
 	for round := 1; ; round++ {
 		result := WaitResult{Completeness: w.check(ctx)}
-		result.Findings = w.describeFindings()
+		result.Findings, result.Unsettled = w.describeFindings(), w.unsettled
 		const confirmingRound = 2 // a source may vouch for its position only in the next round
 		timedOut := round >= confirmingRound && !time.Now().Before(q.Deadline)
-		unexplained := timedOut && result.Through.IsZero() && result.Damage() == nil // as after a table was dropped
+		unexplained := timedOut && result.Through.IsZero() && result.Hold() == "" // as after a table was dropped
 		if unexplained || !result.Through.Before(q.Through) {
 			result = w.review(ctx, result.Completeness)
 		}
@@ -114,6 +114,7 @@ type waiter struct {
 	names       findings.Names
 	stored      findings.List // as of the last round
 	unstored    findings.List // that the last inspection has found, and could not store
+	unsettled   string        // as in that inspection's review
 	inspectedAt time.Time
 }
 
@@ -138,8 +139,8 @@ func (w *waiter) check(ctx context.Context) Completeness {
 	if err := w.loadFindings(ctx); err != nil {
 		return Completeness{HeldBy: "raw cannot be read: " + objstore.Describe(err)}
 	}
-	if damage := (&Review{Findings: w.describeFindings()}).Damage(); damage != nil {
-		return Completeness{HeldBy: damage.String()}
+	if held := (&Review{Findings: w.describeFindings(), Unsettled: w.unsettled}).Hold(); held != "" {
+		return Completeness{HeldBy: held}
 	}
 	if held := w.prepare(ctx); held != "" {
 		return Completeness{HeldBy: held}
@@ -193,14 +194,11 @@ func (w *waiter) prepare(ctx context.Context) string {
 	return ""
 }
 
-// reinspectAfter is how long damage that could not be stored is believed.
-const reinspectAfter = time.Minute
-
 func (w *waiter) loadFindings(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	if time.Since(w.inspectedAt) >= reinspectAfter {
-		w.unstored = nil
+	if time.Since(w.inspectedAt) >= findings.ReinspectAfter {
+		w.unstored, w.unsettled = nil, ""
 	}
 	known, err := w.raw.Config.forApply().Standing(ctx, w.raw.Bucket)
 	if err != nil {
@@ -219,13 +217,13 @@ func (w *waiter) describeFindings() []Finding {
 // review inspects the tables. Damage withdraws their time.
 func (w *waiter) review(ctx context.Context, c Completeness) WaitResult {
 	review, d := w.raw.review(ctx, w.index, w.Topic, w.names.TableOf)
-	w.inspectedAt, w.unstored = time.Now(), d.Found
+	w.inspectedAt, w.unstored, w.unsettled = time.Now(), d.Found, review.Unsettled
 	if len(d.Found) > 0 && w.raw.publish(ctx, d.Found) == nil && w.loadFindings(ctx) == nil {
 		w.unstored = nil // a repair or an acceptance now ends them
 	}
 	review.Findings = w.describeFindings()
-	if damage := review.Damage(); damage != nil {
-		c = Completeness{HeldBy: damage.String()}
+	if held := review.Hold(); held != "" {
+		c = Completeness{HeldBy: held}
 	}
 	return WaitResult{c, review}
 }
@@ -235,9 +233,12 @@ func (w *waiter) review(ctx context.Context, c Completeness) WaitResult {
 func (s *RawReader) review(ctx context.Context, i int, topic string, tableOf func(topic string) string) (review Review, _ apply.Detection) {
 	selected := func(other string) bool { return topic == "" || tableOf(other) == tableOf(topic) }
 	d := s.inspect(ctx, apply.Search{Sink: s.Config.Sinks[i].Name, Selected: selected, Quick: true})
-	review.Lacking = d.Lacking
+	review.Unsettled = d.Unsettled
+	if d.Lacking != "" {
+		review.Unsettled = d.Lacking + "; a running node writes them again, and so does `twgd apply -c FILE`"
+	}
 	if d.Limit != "" {
-		review.NotChecked = append(review.NotChecked, "whether rows are missing: "+d.Limit)
+		review.NotChecked = append(review.NotChecked, d.Limit)
 	}
 	for _, why := range d.Unchecked {
 		review.NotChecked = append(review.NotChecked, "whether rows or files are missing: "+why)

@@ -10,7 +10,6 @@ import (
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/change/standing"
-	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/audit"
 	"github.com/stream-arrow/twgd/pipeline/internal/apply"
@@ -64,37 +63,34 @@ func (s *RawReader) storeRawDamage(ctx context.Context, a findings.Audit) error 
 
 // inspect looks for damage in some tables of a sink. If rows may be missing, it counts them.
 func (s *RawReader) inspect(ctx context.Context, search apply.Search) apply.Detection {
-	d, err := s.forApply().Detect(ctx, search)
-	if err != nil {
-		return apply.Detection{Unchecked: []string{apply.ReasonOf(err)}}
-	}
+	d := s.forApply().Detect(ctx, search)
 	if d.Suspect {
-		counted, err := s.countRows(ctx, slices.Index(s.Config.SinkNames(), search.Sink))
-		d.Found = append(d.Found, counted...)
+		count, err := s.countRows(ctx, slices.Index(s.Config.SinkNames(), search.Sink))
 		if err != nil {
-			d.Unchecked = append(d.Unchecked, "rows may be missing, and could not be counted: "+objstore.Describe(err))
+			d.Fail("rows may be missing, and could not be counted", err)
+			return d
+		}
+		d.Found = append(d.Found, missingRows(count)...)
+		if unchecked := count.Report.Unchecked; len(unchecked) > 0 {
+			d.Unchecked = append(d.Unchecked, "rows may be missing, and could not be counted: "+unchecked[0].Text)
 		}
 	}
 	return d
 }
 
-// countRows returns the findings about missing rows of an audit that counts those of sink i.
-func (s *RawReader) countRows(ctx context.Context, i int) ([]change.Finding, error) {
-	o := s.Config.countingRows(i)
-	o.Confirm, o.HideValues = true, true
+// countRows audits sink i closely enough to find its missing rows.
+func (s *RawReader) countRows(ctx context.Context, i int) (findings.Audit, error) {
+	o := audit.Options{Rows: true, Values: sinks.KeepsLatest(s.Config.Sinks[i].Options), Confirm: true, HideValues: true,
+		SkipSource: !s.Config.Sole(), SkipSinks: slices.Delete(s.Config.SinkNames(), i, i+1)}
 	began := time.Now()
 	report, err := s.Audit(ctx, o)
-	if err == nil && len(report.Unchecked) > 0 {
-		err = errors.New(report.Unchecked[0].Text)
-	}
-	found := findings.Audit{Options: &o, Report: &report, Began: began}.Check(standing.State{}).Found
-	missing := []string{change.Lost, change.RowsMissing, change.OldRowsMissing} // an edit that is not applied yet may explain the others
-	return slices.DeleteFunc(found, func(f change.Finding) bool { return !slices.Contains(missing, f.Kind) }), err
+	return findings.Audit{Options: &o, Report: &report, Began: began}, err
 }
 
-// countingRows returns the options of an audit that finds the missing rows of sink i.
-func (s *Config) countingRows(i int) audit.Options {
-	return audit.Options{Rows: true, Values: sinks.KeepsLatest(s.Sinks[i].Options), SkipSource: !s.Sole(), SkipSinks: slices.Delete(s.SinkNames(), i, i+1)}
+// missingRows returns the findings of an audit about missing rows. An edit that is not applied yet may explain its others.
+func missingRows(a findings.Audit) []change.Finding {
+	missing := []string{change.Lost, change.RowsMissing, change.OldRowsMissing}
+	return slices.DeleteFunc(a.Check(standing.State{}).Found, func(f change.Finding) bool { return !slices.Contains(missing, f.Kind) })
 }
 
 // publish stores what a command has found, and withdraws the times of the damaged tables.

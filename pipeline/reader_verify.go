@@ -92,8 +92,7 @@ func (s *RawReader) inspectUnusable(ctx context.Context, r *audit.Report) (found
 		}
 		selected := func(topic string) bool { return slices.Contains(topics, topic) || slices.Contains(topics, "") }
 		if len(topics) > 0 { // the report has failed anyway, so it need not say what this leaves unchecked
-			d, _ := s.forApply().Detect(ctx, apply.Search{Sink: c.Name, Selected: selected})
-			found = append(found, d.Found...)
+			found = append(found, s.forApply().Detect(ctx, apply.Search{Sink: c.Name, Selected: selected}).Found...)
 		}
 	}
 	return found

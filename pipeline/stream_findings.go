@@ -66,6 +66,9 @@ func (s *Stream) inspectSuspect(ctx context.Context, o *openStream, t findings.T
 		return r.inspect(ctx, apply.Search{Sink: t.Sink, Selected: selected}), nil
 	})
 	s.reportFindings(ctx, o, d)
+	if d.Unsettled != "" {
+		return errors.New(d.Unsettled)
+	}
 	if len(d.Unchecked) > 0 {
 		return errors.New(d.Unchecked[0])
 	}
@@ -102,7 +105,7 @@ func (s *Stream) review(ctx context.Context, o *openStream, sink, topic string) 
 		return review, o.findings.Sync(ctx)
 	})
 	if err != nil {
-		review.NotChecked = append(review.NotChecked, objstore.Describe(err))
+		review.Unsettled = "the node has not inspected the tables: " + objstore.Describe(err)
 	}
 	review.Findings = s.findingsOf(o, i).OfTable(topic, names.TableOf).Describe(names)
 	return review

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/objstore/asof"
 	"github.com/stream-arrow/twgd/internal/process/retry"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -364,17 +365,14 @@ func checkIdleSinks(ctx context.Context, c *Config, progress []SinkProgress) (er
 			continue
 		}
 		i := slices.Index(c.SinkNames(), k.Name)
+		var missing []change.Finding
 		empty, failed := r.sinkIsEmpty(ctx, i)
 		if failed != nil {
 			failed = fmt.Errorf("cannot check that sink %s has its rows: %w", k.Name, failed)
 		} else if empty {
-			failed = r.auditEmptySink(ctx, i)
+			missing, failed = r.auditEmptySink(ctx, i)
 		}
-		if errors.Is(failed, errEmptied) {
-			found, _ := r.countRows(ctx, i) // the load fails anyway
-			failed = errors.Join(failed, r.publish(ctx, found))
-		}
-		err = errors.Join(err, failed)
+		err = errors.Join(err, failed, r.publish(ctx, missing))
 	}
 	return err
 }
@@ -401,13 +399,14 @@ var errEmptied = errors.New("has none of the rows that were written to it: they 
 	"restore them, or run `twgd apply` to write them again")
 
 // auditEmptySink decides whether a sink should have rows. Filters, deletes, erasure and retention can
-// leave it empty for good reasons.
-func (s *RawReader) auditEmptySink(ctx context.Context, i int) error {
+// leave it empty for good reasons. With errEmptied, it returns the findings about the missing rows.
+func (s *RawReader) auditEmptySink(ctx context.Context, i int) ([]change.Finding, error) {
 	c := &s.Config.Sinks[i]
-	r, err := s.Audit(ctx, s.Config.countingRows(i))
+	count, err := s.countRows(ctx, i)
 	if err != nil {
-		return fmt.Errorf("sink %s is empty, and cannot be compared with raw: %w", c.Name, err)
+		return nil, fmt.Errorf("sink %s is empty, and cannot be compared with raw: %w", c.Name, err)
 	}
+	r := count.Report
 	var records, rejected int64
 	for _, p := range r.Partitions {
 		if rejected += p.Sinks[0].Rejected(); p.Raw != nil {
@@ -417,12 +416,12 @@ func (s *RawReader) auditEmptySink(ctx context.Context, i int) error {
 	if rejected > 0 && rejected >= records {
 		requests, err := forget.List(ctx, s.Bucket, s.Config.Name)
 		if err != nil || slices.ContainsFunc(requests, func(r forget.Request) bool { return r.Totals.Rows[c.Name] > 0 }) {
-			return err // its rows were erased
+			return nil, err // its rows were erased
 		}
-		return rejectedAll(c.Name, rejected)
+		return nil, rejectedAll(c.Name, rejected)
 	}
 	if slices.ContainsFunc(r.Findings, func(f audit.Finding) bool { return f.Kind == "lost" || f.Kind == "rows_missing" }) {
-		return fmt.Errorf("sink %s %w", c.Name, errEmptied)
+		return missingRows(count), fmt.Errorf("sink %s %w", c.Name, errEmptied)
 	}
-	return nil
+	return nil, nil
 }

@@ -85,6 +85,7 @@ type Destination struct {
 	Unfinished              bool
 	Offsets                 int64
 	Chores, Notes           []string
+	Limit                   string
 	Older                   bool // it may have rows that are older than raw
 
 	// Tables has the table of each topic. It is nil unless the sink has several, and can rewrite each on its own.

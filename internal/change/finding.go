@@ -3,6 +3,7 @@ package change
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
@@ -16,6 +17,8 @@ type Finding struct {
 	Partition *int32       `json:"partition,omitempty"` // nil for all
 	Span      *record.Span `json:"span,omitempty"`      // likewise
 	Count     int64        `json:"count,omitempty"`     // the rows that are wrong, if they were counted
+	// Oldest is the offset of the first row that differs from its record, if an audit has compared the two.
+	Oldest *int64 `json:"oldest,omitempty"`
 
 	// Only a check of at least this depth and reach can disprove the finding.
 	Depth Depth `json:"depth"`
@@ -126,6 +129,32 @@ func (f Finding) spans(raw map[record.Partition]record.Span, k *Sink) Spans {
 		}
 	}
 	return out
+}
+
+// Outlived returns the findings that replace those ended ones whose first wrong row is older than raw by now. No check has
+// compared that row again, and no repair has written it. raw has the offsets of each partition when the check began.
+func Outlived(ended []Finding, raw map[record.Partition]record.Span) (successors []Finding) {
+	for _, f := range ended {
+		if f.Oldest == nil || f.Partition == nil {
+			continue
+		}
+		var starts []int64 // a topic that was created again has several partitions with one number
+		for p, span := range raw {
+			if p.Topic == f.Topic && p.Number == *f.Partition {
+				starts = append(starts, span.From)
+			}
+		}
+		if len(starts) == 0 || slices.Min(starts) <= *f.Oldest {
+			continue
+		}
+		expired := record.Span{From: *f.Oldest, To: slices.Min(starts)}
+		if f.Span != nil {
+			expired = expired.Intersect(*f.Span)
+		}
+		successors = append(successors, Finding{Kind: OldRowsWrong, Sink: f.Sink, Topic: f.Topic, Partition: f.Partition, Span: &expired,
+			Depth: Unprovable, Detector: f.Detector, At: f.At})
+	}
+	return successors
 }
 
 // Repairs reports whether a rewrite of some offsets of a sink includes all that a finding concerns.

@@ -41,9 +41,11 @@ type Kind struct {
 const (
 	Lost             = "lost"
 	RowsMissing      = "rows_missing"
+	RowsExtra        = "rows_extra"
 	Unreadable       = "unreadable"
 	Unsound          = "unsound"
 	OldRowsMissing   = "old_rows_missing"
+	OldRowsWrong     = "old_rows_wrong"
 	StartedLate      = "started_late"
 	RolledBack       = "rolled_back"
 	Unmasked         = "unmasked"
@@ -61,13 +63,14 @@ const Unrepaired = "unrepaired"
 var Kinds = map[string]Kind{
 	Lost:           {Class: Damage, Remedy: ByRewrite, Symptom: "rows are missing"},
 	RowsMissing:    {Class: Damage, Remedy: ByRewrite, Symptom: "rows are missing"},
-	"rows_extra":   {Class: Damage, Remedy: ByRewrite, Symptom: "there are extra rows"},
+	RowsExtra:      {Class: Damage, Remedy: ByRewrite, Symptom: "there are extra rows"},
 	"value":        {Class: Damage, Remedy: ByRewrite, Symptom: "values differ from raw"},
 	Unreadable:     {Class: Damage, Remedy: ByRewrite, Symptom: "rows are unreadable"},
 	"uncounted":    {Class: Damage, Remedy: ByRewrite, Symptom: "rows are unreadable"},
 	Unsound:        {Class: Damage, Remedy: ByRewrite, Symptom: "a part of it is missing or corrupt"},
 	Unlogged:       {Class: Damage, Remedy: ByRewrite, Symptom: "an audit has found missing or changed rows"},
 	OldRowsMissing: {Class: Damage, Remedy: ByBackup, Symptom: "rows that are older than raw are missing"},
+	OldRowsWrong:   {Class: Damage, Remedy: ByBackup, Symptom: "rows differed from raw, and were not repaired before raw deleted their records"},
 	RolledBack:     {Class: Damage, Remedy: ByRewrite, Symptom: "a rollback has undone its last rebuild, and with it any mask"},
 	Unmasked:       {Class: Damage, Remedy: ByMask, Symptom: "after a rollback, rows that are older than raw may have unmasked values again"},
 	StartedLate:    {Class: Doubt, Remedy: ByResend, Symptom: "it lacks the keys whose latest record raw had already deleted"},

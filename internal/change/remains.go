@@ -19,13 +19,16 @@ func (r Remains) With(edits []string) Remains {
 	return r
 }
 
-// Notes describes the remains of all sinks.
+// Notes describes the remains of all sinks, and the limits of their inspections.
 func (f *Facts) Notes() (notes []string) {
 	for _, edit := range f.Forward.Remains.Edits {
 		notes = append(notes, "raw and the sinks may have values from before an edit of the source: "+edit)
 	}
 	for i := range f.Sinks {
 		k := &f.Sinks[i]
+		if k.Limit != "" {
+			notes = append(notes, "sink "+k.Name+": "+k.Limit)
+		}
 		edit := f.EditOf(k)
 		if len(k.Remains.Edits) > 0 && (!edit.Pending() || k.Left == nil) { // otherwise its step describes the rows
 			for _, text := range k.Left.notes(k.Remains.Edits) {

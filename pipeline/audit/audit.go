@@ -22,6 +22,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/table/tabledef"
 	"github.com/stream-arrow/twgd/pipeline/forget"
+	"github.com/stream-arrow/twgd/pipeline/internal/diagnosis"
 	"github.com/stream-arrow/twgd/pipeline/internal/proof"
 	"github.com/stream-arrow/twgd/pipeline/internal/rowstate"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
@@ -442,7 +443,7 @@ func (f *SinkFacts) fault(err error) {
 	case errors.Is(err, sinks.ErrNotCreated):
 		f.Fresh = reason(err)
 	case sinks.KindOf(err) == sinks.Blocked, errors.Is(err, avrofile.ErrDamaged):
-		f.Refuse, f.denied = reason(err), isDenied(err)
+		f.Refuse, f.denied = reason(err), diagnosis.IsDenied(err)
 		f.mendable = errors.Is(err, remedy.ErrApply)
 		f.awaitsApply = f.awaitsApply || errors.Is(err, remedy.ErrConvert)
 		f.damaged = errors.Is(err, avrofile.ErrDamaged) || isDropped(err)

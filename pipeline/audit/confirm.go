@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/stream-arrow/twgd/internal/change/permit"
 	"github.com/stream-arrow/twgd/internal/change/remedy"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/internal/diagnosis"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -129,14 +129,9 @@ func (j *judge) blames(sink string, err error) bool {
 		return false
 	case j.facts.inNode:
 		edited := errors.Is(err, remedy.ErrConvert) || j.sinkNamed(sink).awaitsApply && errors.Is(err, remedy.ErrApply)
-		return !edited && !isDenied(err)
+		return !edited && !diagnosis.IsDenied(err)
 	}
 	return true
-}
-
-// isDenied reports whether a store or a database has refused access.
-func isDenied(err error) bool {
-	return errors.Is(err, objstore.ErrPermission) || sqlState(err) == "42501" || strings.HasPrefix(sqlState(err), "28")
 }
 
 // isDropped reports whether a database, a schema or a table is missing.

@@ -9,6 +9,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/change/remedy"
 	"github.com/stream-arrow/twgd/internal/process/guard"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/internal/diagnosis"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -66,7 +67,7 @@ func (a *auditor) askCoverage(ctx context.Context, i int, group []*PartitionFact
 
 // concernsOneTable reports whether an error about a topic leaves the other tables of sink i usable.
 func (a *auditor) concernsOneTable(i int, topic string, err error) bool {
-	return sinks.KindOf(err) == sinks.Blocked && !errors.Is(err, sinks.ErrNotCreated) && !isDenied(err) && a.hasOtherTables(i, topic)
+	return sinks.KindOf(err) == sinks.Blocked && !errors.Is(err, sinks.ErrNotCreated) && !diagnosis.IsDenied(err) && a.hasOtherTables(i, topic)
 }
 
 // noteCoverage records the answer of sink i for a partition, unless the sink has failed for an earlier one.

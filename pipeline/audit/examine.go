@@ -9,6 +9,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/text/plural"
+	"github.com/stream-arrow/twgd/pipeline/internal/diagnosis"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -51,7 +52,7 @@ func (j *judge) examinations() {
 		}
 		switch err := s.unexamined; {
 		case err == nil || !s.answers():
-		case isDenied(err) && !j.Strict: // a role that only writes can still audit the coverage
+		case diagnosis.IsDenied(err) && !j.Strict: // a role that only writes can still audit the coverage
 			j.note("sink %s was not searched for missing files and foreign rows: %s", s.Name, reason(err))
 		default:
 			j.unchecked(Finding{Kind: "sink", Sink: s.Name}, "sink %s was not searched for missing files and foreign rows: %s", s.Name, reason(err))

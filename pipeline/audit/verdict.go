@@ -10,6 +10,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/text/plural"
 	"github.com/stream-arrow/twgd/pipeline/audit/internal/compare"
+	"github.com/stream-arrow/twgd/pipeline/internal/diagnosis"
 	"github.com/stream-arrow/twgd/pipeline/internal/proof"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -142,7 +143,7 @@ func (j *judge) conclude(p record.Partition, v *valueFacts, o outcome) outcome {
 	case !j.facts.Values:
 	case v.err == nil:
 		o.compared = j.withoutArchived(p, v.ranges)
-	case errors.Is(v.err, avrofile.ErrDamaged) || sinks.KindOf(v.err) == sinks.Blocked && !isDenied(v.err):
+	case errors.Is(v.err, avrofile.ErrDamaged) || sinks.KindOf(v.err) == sinks.Blocked && !diagnosis.IsDenied(v.err):
 		o.doubted.Union(v.ranges)
 		o.suspect.Union(v.stoppedAt)
 	}

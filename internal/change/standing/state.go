@@ -114,6 +114,9 @@ func joined(earlier, later change.Finding) change.Finding {
 	f.Reach = max(earlier.Reach, later.Reach)
 	f.Count = max(earlier.Count, later.Count)
 	f.Manual = earlier.Manual || later.Manual
+	if earlier.Oldest != nil && (later.Oldest == nil || *earlier.Oldest < *later.Oldest) {
+		f.Oldest = earlier.Oldest
+	}
 	if firstOf(earlier).Before(firstOf(later)) {
 		f.First = firstOf(earlier)
 	}
@@ -139,7 +142,7 @@ func bounded(all []change.Finding) []change.Finding {
 			continue
 		}
 		if f.Partition != nil || f.Span != nil {
-			f.Partition, f.Span, f.Entry = nil, nil, 0
+			f.Partition, f.Span, f.Oldest, f.Entry = nil, nil, nil, 0
 		}
 		if i, repeated := merged[f.Subject()]; repeated {
 			out[i] = joined(out[i], f)

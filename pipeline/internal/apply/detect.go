@@ -1,18 +1,19 @@
 package apply
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
-	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/forget"
+	"github.com/stream-arrow/twgd/pipeline/internal/diagnosis"
 	"github.com/stream-arrow/twgd/pipeline/internal/proof"
 	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
-	"github.com/stream-arrow/twgd/sinks"
 )
 
 // This file turns the inspection that a plan makes into findings, for nodes and for `twgd wait`.
@@ -26,7 +27,9 @@ type Detection struct {
 	Suspect bool
 	// Lacking describes a table that has lost committed offsets, which its lane writes again. It may be empty.
 	Lacking string
-	// Unchecked says why tables were left out.
+	// Unsettled says why only a later inspection can tell whether the tables are sound. It may be empty.
+	Unsettled string
+	// Unchecked says why tables were left out, because of missing permissions or an edit that is not applied.
 	Unchecked []string
 	// Limit says what no inspection of these tables can notice, if a user would expect it to. It may be empty.
 	Limit string
@@ -42,34 +45,58 @@ type Search struct {
 	Quick bool
 }
 
+const notInspected = "a table could not be inspected"
+
+// Fail notes an error of an inspection. It leaves the tables unsettled, unless the user has not permitted the inspection.
+func (d *Detection) Fail(what string, err error) {
+	text := what + ": " + ReasonOf(err)
+	if diagnosis.IsDenied(err) || errors.As(err, new(*change.RequestError)) {
+		d.Unchecked = append(d.Unchecked, text)
+		return
+	}
+	d.Unsettled = cmp.Or(d.Unsettled, text)
+}
+
 // Detect looks for damage in the tables of some topics, without reading their rows. It changes nothing. Damage counts only
 // if a second look confirms it, because maintenance may delete the files of the version that was read.
-func (s *Reader) Detect(ctx context.Context, search Search) (Detection, error) {
-	proofs := proof.Store{Bucket: s.Bucket, Stream: s.Config.Name}
-	before, err := proofs.Load(ctx, search.Sink)
+func (s *Reader) Detect(ctx context.Context, search Search) (d Detection) {
+	before, err := s.proofs().Load(ctx, search.Sink)
+	if err == nil {
+		d, err = s.dryRun().lookForDamage(ctx, search)
+	}
+	if len(d.Found) > 0 {
+		return s.confirm(ctx, search, d, before)
+	}
 	if err != nil {
-		return Detection{}, err
+		d.Fail(notInspected, err)
 	}
-	first, err := s.dryRun().lookForDamage(ctx, search)
-	if len(first.Found) == 0 || err != nil {
-		return first, err
-	}
+	return d
+}
+
+// confirm looks again at the tables in which a first look has found damage. before is the sink's checkpoint from before
+// that look. Damage that cannot be confirmed leaves the tables unsettled, unless the second look has disproved it.
+func (s *Reader) confirm(ctx context.Context, search Search, first Detection, before proof.Checkpoint) Detection {
 	search.Selected = func(topic string) bool { return slices.Contains(first.topics, topic) }
-	second, err := s.lookAgain(ctx, search)
-	if err != nil {
-		return Detection{}, err
+	second, lookErr := s.lookAgain(ctx, search)
+	after, proofErr := s.proofs().Load(ctx, search.Sink)
+	erasing, erasingErr := forget.Pending(ctx, s.Bucket, s.Config.Name)
+	seen := "a table looks damaged (" + strings.Join(first.Details[:min(len(first.Details), 1)], "") + ")"
+	if err := cmp.Or(lookErr, proofErr, erasingErr); err != nil {
+		return Detection{Unsettled: seen + ", and could not be inspected again: " + ReasonOf(err)}
 	}
 	second.Found = missingInBoth(first.Found, second.Found)
-	second.Suspect = second.Suspect || first.Suspect
-	second.Lacking = first.Lacking
-	second.Unchecked = append(first.Unchecked, second.Unchecked...)
-	after, err := proofs.Load(ctx, search.Sink)
-	erasing, erasingErr := forget.Pending(ctx, s.Bucket, s.Config.Name)
-	if after.Rewrite != before.Rewrite || erasing {
-		second = Detection{Unchecked: []string{"an apply or an erasure has changed the sink during its inspection"}}
+	if len(second.Found) > 0 && (after.Rewrite != before.Rewrite || erasing) {
+		return Detection{Unsettled: seen + ", but an apply or an erasure may be changing it; if that does not end, run `twgd plan -c FILE`"}
 	}
-	return second, errors.Join(err, erasingErr)
+	second.Suspect = second.Suspect || first.Suspect
+	second.Lacking = cmp.Or(first.Lacking, second.Lacking)
+	second.Unsettled = cmp.Or(first.Unsettled, second.Unsettled)
+	second.Limit = cmp.Or(first.Limit, second.Limit)
+	second.Unchecked = append(first.Unchecked, second.Unchecked...)
+	return second
 }
+
+func (s *Reader) proofs() proof.Store { return proof.Store{Bucket: s.Bucket, Stream: s.Config.Name} }
 
 // missingInBoth reduces the findings of a second look that have offsets to those that the first one has missed too. A sink's
 // retention can delete other files during each look, but the next look no longer expects them.
@@ -90,7 +117,7 @@ func missingInBoth(first, second []change.Finding) (confirmed []change.Finding) 
 	return confirmed
 }
 
-// lookAgain opens raw anew, because retention may have moved since the first look.
+// lookAgain opens raw again, because retention may have moved since the first look.
 func (s *Reader) lookAgain(ctx context.Context, search Search) (_ Detection, err error) {
 	fresh, err := s.Config.Open(ctx)
 	if err != nil {
@@ -128,11 +155,11 @@ func (s *Reader) lookForDamage(ctx context.Context, search Search) (d Detection,
 	}
 	for _, t := range states {
 		if t.Err != nil {
-			d.Unchecked = append(d.Unchecked, ReasonOf(t.Err))
+			d.Fail(notInspected, t.Err)
 			continue
 		}
 		if t.Unfinished {
-			return Detection{Unchecked: []string{"an apply or a rebuild has not finished"}}, nil
+			return Detection{Unsettled: "an apply or a rebuild has not finished"}, nil
 		}
 		if len(t.Undone) > 0 {
 			err = d.addRollback(ctx, &t, r.job, began)
@@ -145,32 +172,14 @@ func (s *Reader) lookForDamage(ctx context.Context, search Search) (d Detection,
 		written += t.Written
 		allFilled = allFilled && t.Opened && len(t.Damage) == 0 // a table that its lane is refilling may be empty
 	}
-	if allFilled && written > 0 && len(d.Found)+len(d.Unchecked) == 0 {
-		if err := r.lookForEmptiness(ctx, written, &d); err != nil {
-			d.Unchecked = append(d.Unchecked, ReasonOf(err))
+	if allFilled && written > 0 && len(d.Found)+len(d.Unchecked) == 0 && d.Unsettled == "" {
+		seen, err := r.suspectEmptiness(ctx)
+		d.Suspect, d.Limit = d.Suspect || seen.damage != "", seen.limit
+		if err != nil {
+			d.Fail(notInspected, err)
 		}
 	}
 	return d, ctx.Err()
-}
-
-// lookForEmptiness sets d.Suspect if a table that has its coverage may have been emptied. Nothing cheap tells a truncated
-// replica in a database from one whose rows were all replaced, so its keys are counted if the stream is small.
-func (r *rebuilder) lookForEmptiness(ctx context.Context, written int64, d *Detection) error {
-	suspicion, err := r.suspectEmptiness(ctx, written)
-	d.Suspect = d.Suspect || suspicion != ""
-	if err != nil || d.Suspect || !sinks.KeepsLatest(r.job.Sink) || ability.Of(r.job.Sink).BulkRewriter != nil {
-		return err
-	}
-	extents, err := r.Extents(ctx)
-	var offsets int64
-	for _, span := range extents {
-		offsets += span.Len()
-	}
-	d.Suspect = err == nil && offsets <= smallStream
-	if err == nil && !d.Suspect {
-		d.Limit = "in a stream of this size, only `twgd audit --rows` notices a truncated replica"
-	}
-	return err
 }
 
 // selectTables returns the tables that have a selected topic. All selected folders of a file sink count as one table.

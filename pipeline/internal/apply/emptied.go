@@ -21,12 +21,9 @@ const (
 	smallStream   = 100_000 // offsets in raw
 )
 
-// looksTruncated looks up the oldest record of each topic, to find a table that was emptied and has got rows since.
-func (r *rebuilder) looksTruncated(ctx context.Context, offsets int64) (bool, error) {
+// looksTruncated asks the table of each topic whether it may have been emptied, and has got rows since.
+func (r *rebuilder) looksTruncated(ctx context.Context) (bool, error) {
 	j := r.job
-	if sinks.KeepsLatest(j.Sink) || j.Table.Derives() && offsets > smallStream { // a filter would cost each plan an audit
-		return false, nil
-	}
 	rejected := sync.OnceValues(func() (change.Spans, error) {
 		return unresolved.EverRejected(ctx, rejects.NewIndex(r.Bucket, j.Stream), j.Name)
 	})
@@ -82,36 +79,58 @@ func (r *rebuilder) inspectEmptiness(ctx context.Context, found *rebuild.Inspect
 	if len(found.Damage) > 0 || r.job.Goal.Verify && r.job.Spans == nil && !found.Unfinished { // all rows are written anyway
 		return nil
 	}
-	damage, err := r.suspectEmptiness(ctx, found.Written)
-	if damage == "" || err != nil {
+	seen, err := r.suspectEmptiness(ctx)
+	found.Limit = seen.limit
+	if seen.damage == "" || err != nil {
 		return err
 	}
 	if r.Config.Emptied(ctx, r.Reader, r.sink.Name) {
-		found.Damage, found.Unsound, found.Offsets = []string{damage}, true, found.Written
+		found.Damage, found.Unsound, found.Offsets = []string{seen.damage}, true, found.Written
 		found.Emptied = true
 	}
 	return ctx.Err()
 }
 
-// suspectEmptiness describes the damage that an audit would have to confirm, or returns "". The sink has written this
-// number of offsets.
-func (r *rebuilder) suspectEmptiness(ctx context.Context, written int64) (string, error) {
+// suspicion is the result of suspectEmptiness. At most one field is set.
+type suspicion struct {
+	damage string // that an audit would have to confirm
+	limit  string // says that this audit is left to the user
+}
+
+// suspectEmptiness looks for signs that a table was emptied.
+func (r *rebuilder) suspectEmptiness(ctx context.Context) (suspicion, error) {
 	empty, err := r.hasNoRowsOf(ctx, r.job.Sink, r.partitions)
 	switch {
 	case ability.Of(r.job.Sink).BulkRewriter != nil && sinks.KindOf(err) == sinks.Blocked && !errors.Is(err, objstore.ErrPermission):
-		return "", nil // the table has a corrupt data file, which a rewrite replaces
+		return suspicion{}, nil // the table has a corrupt data file, which a rewrite replaces
 	case err != nil:
-		return "", err
+		return suspicion{}, err
 	case empty:
-		return "the table was emptied", nil
+		return suspicion{damage: "the table was emptied"}, nil
 	case !r.opt.KeepPlans || r.allRows:
-		return "", nil
+		return suspicion{}, nil
 	}
-	truncated, err := r.looksTruncated(ctx, written)
+	truncated, err := r.looksTruncated(ctx)
 	if !truncated || err != nil {
-		return "", err
+		return suspicion{}, err
 	}
-	return "the oldest rows are missing, as after a TRUNCATE", nil
+	// A sound replica or filtered table can look truncated forever, which must not cost each plan a long audit.
+	if sinks.KeepsLatest(r.job.Sink) || r.job.Table.Derives() {
+		if small, err := r.isSmall(ctx); !small {
+			return suspicion{limit: "the table's file was replaced, as by TRUNCATE or VACUUM FULL; in a stream of this size, only `twgd audit --values -c FILE` tells whether rows are missing"}, err
+		}
+	}
+	return suspicion{damage: "the oldest rows are missing, as after a TRUNCATE"}, nil
+}
+
+// isSmall reports whether an audit of the stream is cheap.
+func (s *Reader) isSmall(ctx context.Context) (bool, error) {
+	extents, err := s.Extents(ctx)
+	var offsets int64
+	for _, span := range extents {
+		offsets += span.Len()
+	}
+	return err == nil && offsets <= smallStream, err
 }
 
 // HasNoRows reports whether an open sink is empty. It returns false for one that cannot be read back.

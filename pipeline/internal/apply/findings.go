@@ -124,6 +124,8 @@ func (a *executor) endFindings(ctx context.Context, sink string, known standing.
 	if len(repaired) == 0 {
 		return nil
 	}
-	_, err := a.Config.Findings(a.Bucket).Record(ctx, standing.Check{Ended: repaired})
+	outlived := change.Outlived(repaired, a.facts.Raw)
+	after, err := a.Config.Findings(a.Bucket).Record(ctx, standing.Check{Found: outlived, Ended: repaired})
+	result.unreached = append(result.unreached, slices.DeleteFunc(outlived, after.Excuses)...)
 	return err
 }

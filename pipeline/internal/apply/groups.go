@@ -114,11 +114,14 @@ func (r *rebuilder) inspectGroups(ctx context.Context) (rebuild.Inspection, erro
 		return r.addGroup(ctx, r)
 	}
 	if sum.Opened && !damaged {
-		if suspicion, err := inspected.suspectEmptiness(ctx, sum.Written); err != nil {
+		seen, err := inspected.suspectEmptiness(ctx)
+		if err != nil {
 			return sum, err
-		} else if suspicion != "" {
+		}
+		if seen.damage != "" {
 			return r.addGroup(ctx, inspected)
 		}
+		sum.Limit = seen.limit
 	}
 	for n := range needsNothing {
 		if len(byNeed[n]) == 0 {

@@ -17,7 +17,6 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/gaps"
 	"github.com/stream-arrow/twgd/pipeline/internal/missed"
-	"github.com/stream-arrow/twgd/pipeline/internal/proof"
 	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
 	"github.com/stream-arrow/twgd/pipeline/internal/rowstate"
 	"github.com/stream-arrow/twgd/pipeline/internal/unresolved"
@@ -264,7 +263,7 @@ func (s *Reader) hasMoved(ctx context.Context, c *SinkConfig) (bool, error) {
 // addAppended adds the loss of a table that appends rows, without those that were given up on purpose. Only the rows that
 // retention has counted get a finding, because other offsets may never have had a row.
 func (s *Reader) addAppended(ctx context.Context, loss *oldLoss, c *SinkConfig, p record.Partition, lost, erased record.SpanSet) error {
-	proofs := proof.Store{Bucket: s.Bucket, Stream: s.Config.Name}
+	proofs := s.proofs()
 	counts, countsErr := proofs.Counts(ctx, p)
 	checkpoint, checkpointErr := proofs.Load(ctx, c.Name)
 	expiry, expiryErr := s.expiryOf(ctx, c)

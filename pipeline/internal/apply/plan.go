@@ -310,7 +310,7 @@ func (s *Reader) describeDestination(ctx context.Context, k *change.Sink, q Requ
 	}
 	k.Destination = change.Destination{AppendOnly: !in.Supported, Paused: k.Paused, Damage: in.Damage, Changes: in.Changes, Losses: in.Losses,
 		Obstacles: in.Obstacles, Refusal: in.Refusal, Unfinished: in.Unfinished, Offsets: in.Offsets, Chores: in.Chores, Notes: in.Notes, Older: in.Older,
-		Tables: r.tableNames(), Affected: r.affectedTables(), LeftOut: r.leftOut}
+		Limit: in.Limit, Tables: r.tableNames(), Affected: r.affectedTables(), LeftOut: r.leftOut}
 	return r, in, nil
 }
 

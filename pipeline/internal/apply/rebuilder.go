@@ -303,5 +303,5 @@ func (r *rebuilder) noteRewrite(ctx context.Context, running bool) error {
 	for _, done := range r.result.Sinks {
 		rewrite.Lossy = rewrite.Lossy || r.acceptsLoss() || len(done.Discarded) > 0
 	}
-	return proof.Store{Bucket: r.Bucket, Stream: r.Config.Name}.NoteRewrite(ctx, r.sink.Name, rewrite)
+	return r.proofs().NoteRewrite(ctx, r.sink.Name, rewrite)
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/table/tabledef"
-	"github.com/stream-arrow/twgd/pipeline/internal/proof"
 	"github.com/stream-arrow/twgd/pipeline/internal/unresolved"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -115,7 +114,7 @@ func (s *Reader) deletedBefore(ctx context.Context, p record.Partition, end int6
 	if known || copies || s.Config.Retains {
 		return record.Span{From: min(start, end), To: end}, nil
 	}
-	counts, err := proof.Store{Bucket: s.Bucket, Stream: s.Config.Name}.Counts(ctx, p)
+	counts, err := s.proofs().Counts(ctx, p)
 	if len(counts) == 0 {
 		return record.Span{}, err
 	}

@@ -41,7 +41,7 @@ type table struct {
 	storeFault, withdrawFault              string
 
 	withdrawn bool // this process has withdrawn the time since the table was found damaged
-	repaired  bool // its damage has ended; if it was created anew, it had no time to withdraw
+	repaired  bool // its damage has ended; if it was created again, it had no time to withdraw
 }
 
 // mostPending limits the cuts of a table that lags.

@@ -30,6 +30,12 @@ type (
 	}
 )
 
+// IsDenied reports whether a store or a database has refused access.
+func IsDenied(err error) bool {
+	failed, ofDatabase := errors.AsType[sqlError](err)
+	return errors.Is(err, objstore.ErrPermission) || ofDatabase && (failed.SQLState() == "42501" || strings.HasPrefix(failed.SQLState(), "28"))
+}
+
 // Of returns "cause; next step" for an ordinary incident, and otherwise "". The text names no object or request,
 // so it is equal for all attempts and nodes.
 func Of(err error) string {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/change/standing"
+	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/text/termtext"
 	"github.com/stream-arrow/twgd/pipeline/audit"
 	"github.com/stream-arrow/twgd/pipeline/internal/gaps"
@@ -30,7 +31,19 @@ func (a Audit) Check(before standing.State) (c standing.Check) {
 		}
 	}
 	c.Ended = slices.DeleteFunc(before.Open(), func(f change.Finding) bool { return !a.Disproves(f) })
+	c.Found = append(c.Found, change.Outlived(c.Ended, a.extents())...)
 	return c
+}
+
+// extents returns the offsets that raw had of each partition.
+func (a Audit) extents() map[record.Partition]record.Span {
+	all := map[record.Partition]record.Span{}
+	for i, p := range a.Report.Partitions {
+		if p.Raw != nil { // the index keeps topics with one name apart
+			all[record.Partition{Topic: p.Topic, Number: p.Partition, Generation: int32(i)}] = record.Span{From: p.Raw.Genesis, To: p.Raw.Next}
+		}
+	}
+	return all
 }
 
 // Stored converts a finding of the report. logged is false for a fault, and for a gap, which has a marker.
@@ -51,6 +64,9 @@ func (a Audit) Stored(f audit.Finding) (stored change.Finding, logged bool) {
 	}
 	if kind.OfSource {
 		stored.Depth, stored.Reach = change.Coverage, change.SourceRecords
+	}
+	if kind.Remedy == change.ByRewrite {
+		stored.Oldest = f.Offset
 	}
 	stored.Manual = kind.Remedy == change.ByRewrite && f.Remedy == ""
 	return stored, change.IsLogged(f.Kind)
@@ -134,13 +150,20 @@ func (a Audit) Amend(state standing.State, stream string) {
 		}
 		return false
 	})
-	open := state.Open()
-	for _, f := range open {
+	var order []subject
+	groups := map[subject]List{}
+	for _, f := range state.Open() {
 		about := subject{f.Kind, f.Sink, f.Topic}
-		if !reported[about] && (f.Sink == "" || a.verdictOf(f.Sink) != nil) {
-			reported[about] = true
-			a.repeat(slices.DeleteFunc(slices.Clone(open), func(other change.Finding) bool { return about != subject{other.Kind, other.Sink, other.Topic} }), stream)
+		if reported[about] || f.Sink != "" && a.verdictOf(f.Sink) == nil {
+			continue
 		}
+		if groups[about] == nil {
+			order = append(order, about)
+		}
+		groups[about] = append(groups[about], f)
+	}
+	for _, about := range order {
+		a.repeat(groups[about], stream)
 	}
 	a.restate()
 }

@@ -109,6 +109,8 @@ func remedy(f change.Finding, stream string) string {
 	switch {
 	case f.Kind == change.Unlogged:
 		return "to repair it, run `twgd apply" + ofStream + "`, and then `twgd audit --values" + ofStream + "`"
+	case f.Kind == change.RowsExtra && f.Repairable(): // a rewrite replaces only the rows that twgd has written
+		return "to repair it, delete any rows that another program has added, run `twgd apply" + ofStream + "`, and then " + audit
 	case f.Repairable():
 		return "to repair it, run `twgd apply" + ofStream + "`"
 	case kind.Remedy == change.ByMask && f.Manual:

@@ -14,8 +14,8 @@ type Review struct {
 	Findings []change.Report `json:"findings,omitempty"`
 	// Rejected counts the records that the sink has rejected, and still lacks. It is nil if they were not counted.
 	Rejected *int64 `json:"rejected"`
-	// Lacking describes a table that has lost committed rows, which nodes write again once they notice that.
-	Lacking string `json:"lacking,omitempty"`
+	// Unsettled says why the tables do not count as complete yet, although the inspection has no finding. It may be empty.
+	Unsettled string `json:"unsettled,omitempty"`
 	// NotChecked says what could not be inspected, and why.
 	NotChecked []string `json:"not_checked,omitempty"`
 }
@@ -27,6 +27,17 @@ func (r *Review) Damage() *change.Report {
 	}
 	return &r.Findings[0]
 }
+
+// Hold says why the tables do not count as complete, whatever their offsets. It returns "" if nothing speaks against them.
+func (r *Review) Hold() string {
+	if damage := r.Damage(); damage != nil {
+		return damage.String()
+	}
+	return r.Unsettled
+}
+
+// ReinspectAfter is how long a wait believes an inspection that has held it back, and whose result is not in the log.
+const ReinspectAfter = 30 * time.Second
 
 // Request asks a node for a review. The client chooses ID, and repeats the request until the review has ended.
 type Request struct{ ID, Sink, Topic string }

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"reflect"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -171,7 +171,7 @@ func (w *Watcher) Sync(ctx context.Context) error {
 		})
 	}
 	w.mu.Unlock()
-	if !reflect.DeepEqual(subjects(before.open), subjects(next.open)) {
+	if !maps.Equal(subjects(before.open), subjects(next.open)) {
 		w.opt.Changed()
 	}
 	return err

@@ -32,6 +32,8 @@ type Inspection struct {
 	Emptied bool    // that damage is the loss of all rows, or of the oldest ones
 	Opened  bool    // the sink is an open table
 	Older   bool    // it has written offsets that raw no longer has
+
+	Limit string // says what only an audit can tell about this sink; it may be empty
 }
 
 // Reshapes reports whether the destination changes in a way that running nodes must learn of.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/internal/change"
@@ -39,17 +40,25 @@ var accidents = []accident{
 	{name: "a table is dropped", sinks: []string{"postgres"}, kind: "unsound", class: damage, happen: then(executes("DROP TABLE hit"), audits(""))},
 	{name: "a wait misses a table", sinks: []string{"postgres"}, kind: "unsound", class: damage, happen: then(executes("DROP TABLE hit"), waits)},
 	{name: "a truncated replica gets new rows", sinks: []string{"postgres"}, kind: "rows_missing", class: damage,
-		prepare: func(l *damageLab) { l.options = ", keep: latest" }, happen: then(executes("TRUNCATE hit"), loadMore, waits)},
+		prepare: func(l *damageLab) { l.options = ", keep: latest" }, happen: then(executes("TRUNCATE hit"), loadMore, plans, waits)},
+	{name: "a row is doubled", sinks: []string{"postgres"}, kind: "rows_extra", class: damage, happen: then(executes(doubleRow), audits("--values")),
+		correct: executes("DELETE FROM hit WHERE _twg_record_id = " + twinID)},
+	{name: "a backup brings a deleted row back", sinks: []string{"postgres"}, kind: "rows_extra", class: damage, prepare: replica,
+		happen: then(executes("CREATE TABLE backup AS SELECT * FROM hit"), deleteFirstKey, executes("INSERT INTO hit SELECT * FROM backup ON CONFLICT DO NOTHING"), audits("--values"))},
+	{name: "raw deletes the record of a changed row before an audit", sinks: []string{"postgres"}, kind: "old_rows_wrong", class: damage, accepted: true,
+		happen: then(executes("UPDATE hit SET id = -id"), audits("--values"), (*damageLab).expireRaw, audits("--values"))},
+	{name: "raw deletes the record of a changed row before a repair", sinks: []string{"postgres"}, kind: "old_rows_wrong", class: damage, accepted: true, prepare: replica,
+		happen: then(executes("UPDATE hit SET id = -id"), audits("--values"), (*damageLab).expireRaw, repairsInPart("", "--kind old_rows_wrong"))},
 
 	{name: "old rows are lost and restored", sinks: []string{"parquet"}, kind: "old_rows_missing", class: damage,
 		happen: then((*damageLab).expireRaw, moveFileAway, audits("--rows")), correct: moveFileBack},
-	{name: "old rows are lost for good", sinks: []string{"postgres"}, kind: "old_rows_missing", class: damage, accepted: true,
+	{name: "old rows are lost permanently", sinks: []string{"postgres"}, kind: "old_rows_missing", class: damage, accepted: true,
 		happen: then((*damageLab).expireRaw, executes("DELETE FROM hit WHERE id = 1"), audits("--rows"))},
 	{name: "the source deletes unread records", sinks: allSinks, kind: "gap", class: loss, accepted: true, happen: loseRecords},
 	{name: "compaction removes unread updates", sinks: replicaSinks, kind: "tombstones_missed", class: doubt, prepare: compactedReplica, happen: missUpdate},
 	{name: "a tombstone is missed and sent again", sinks: replicaSinks, kind: "tombstones_missed", class: loss, prepare: compactedReplica,
 		happen: then(missTombstone, audits("--end-to-end")), correct: resendTombstone},
-	{name: "a tombstone is missed for good", sinks: []string{"delta"}, kind: "tombstones_missed", class: loss, accepted: true, prepare: compactedReplica,
+	{name: "a tombstone is missed permanently", sinks: []string{"delta"}, kind: "tombstones_missed", class: loss, accepted: true, prepare: compactedReplica,
 		happen: then(missTombstone, audits("--end-to-end"))},
 
 	{name: "a replica is dropped and loaded", sinks: lakes, kind: "old_rows_missing", class: damage, accepted: true, prepare: replica,
@@ -72,7 +81,6 @@ var accidents = []accident{
 		happen: then((*damageLab).expireRaw, undoMask, repairsInPart("", "--allow-loss"))},
 
 	// The audit's own tests provoke the following kinds. Here they are only written to the log.
-	{name: "a row is doubled", sinks: []string{"delta"}, kind: "rows_extra", class: damage, happen: logs("rows_extra", change.Values)},
 	{name: "raw lacks a record", sinks: []string{"delta"}, kind: "source_missing", class: damage, happen: logsOfSource("source_missing")},
 	{name: "raw has a changed record", sinks: []string{"delta"}, kind: "source_changed", class: damage, accepted: true, happen: logsOfSource("source_changed")},
 	{name: "raw has a further record", sinks: []string{"delta"}, kind: "source_extra", class: damage, happen: logsOfSource("source_extra")},
@@ -92,7 +100,23 @@ func then(steps ...func(*damageLab)) func(*damageLab) {
 }
 
 func audits(flags string) func(*damageLab) {
-	return func(l *damageLab) { l.run(exit.Audit, "audit "+flags) }
+	return func(l *damageLab) {
+		l.run(exit.Audit, "audit "+flags)
+		l.damaged = true
+	}
+}
+
+func plans(l *damageLab) { l.run(exit.Audit, "plan --check", "TRUNCATE") }
+
+// doubleRow copies a row, as another program might.
+const (
+	twinID    = "'00000000-0000-4000-8000-000000000001'"
+	doubleRow = "CREATE TEMPORARY TABLE twin AS SELECT * FROM hit LIMIT 1; UPDATE twin SET _twg_record_id = " + twinID + "; INSERT INTO hit SELECT * FROM twin"
+)
+
+func deleteFirstKey(l *damageLab) {
+	l.must(l.client.ProduceSync(l.Context(), &kgo.Record{Topic: hit, Key: []byte("1")}).FirstErr())
+	l.load()
 }
 
 func waits(l *damageLab) {

@@ -34,6 +34,7 @@ type damageLab struct {
 
 	records int
 	through time.Time // through which both tables were complete before the accident
+	damaged bool      // an audit has failed, so loads may store no time
 }
 
 // destination is the storage of a sink, which a test reads without twgd's code.
@@ -143,6 +144,9 @@ func (l *damageLab) load() {
 	l.configure()
 	l.send(hit, hit, spared)
 	l.run(exit.Done, "run --once")
+	if l.damaged {
+		return
+	}
 	l.through = slices.MinFunc([]time.Time{l.storedTime(hit), l.storedTime(spared)}, time.Time.Compare)
 	if l.through.IsZero() {
 		l.Fatal("the load has stored no time")

@@ -5,11 +5,14 @@ package cli
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/test/servers"
 )
 
@@ -17,12 +20,47 @@ func TestNoReporterCallsATableSoundAfterAnyAccident_Long(t *testing.T) {
 	for kind, open := range destinations {
 		testAccidents(t, kind, open, false)
 	}
+	testAccidents(t, "postgres", postgresTables(t), false)
+}
+
+func TestRewrittenReplicaIsSoundOrSaidToBeUnchecked_Long(t *testing.T) {
+	l := newDamageLab(t, "postgres", postgresTables(t))
+	replica(l)
+	l.load()
+	l.exec("VACUUM FULL hit")
+	commands := []string{"plan --check", waitLine(hit, l.through)}
+	const limit = "the table's file was replaced"
+	for _, line := range commands {
+		if out := l.run(exit.Done, line); strings.Contains(out, limit) {
+			t.Errorf("%s has not counted the rows of a small stream:\n%s", line, out)
+		}
+	}
+
+	updates := make([]*kgo.Record, 100_000)
+	for i := range updates {
+		updates[i] = &kgo.Record{Topic: spared, Key: []byte("busy"), Value: []byte(`{"id":0}`)}
+	}
+	l.must(l.client.ProduceSync(l.Context(), updates...).FirstErr())
+	l.load()
+	l.exec("TRUNCATE hit")
+	l.load()
+	for _, line := range commands {
+		l.run(exit.Done, line, limit, "`twgd audit --values -c "+l.file+"`")
+	}
+	if out := l.run(exit.Done, waitLine(spared, l.through)); strings.Contains(out, "not checked") {
+		t.Errorf("the table that has its first file is in doubt:\n%s", out)
+	}
+	l.run(exit.Audit, "audit --values")
+}
+
+// postgresTables starts a server, and returns a destination that has its own database for each lab.
+func postgresTables(t *testing.T) func(*damageLab) destination {
 	server, err := servers.Postgres(t.Context(), servers.PostgresOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { server.Close() })
-	testAccidents(t, "postgres", func(l *damageLab) destination {
+	return func(l *damageLab) destination {
 		dsn, err := server.NewDatabase(l.Context())
 		l.must(err)
 		query := func(statement string) []*pgconn.Result {
@@ -44,5 +82,5 @@ func TestNoReporterCallsATableSoundAfterAnyAccident_Long(t *testing.T) {
 				return parseStored(string(rows[0][0]))
 			},
 		}
-	}, false)
+	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/objstore/storetest"
+	"github.com/stream-arrow/twgd/pipeline/forget"
 )
 
 func TestWaitForAFutureTimeDoesNotJudgeTheSink_Slow(t *testing.T) {
@@ -60,6 +61,60 @@ func TestWaitAndPlanReportDamageWithoutWriteAccess_Slow(t *testing.T) {
 	m.run(exit.Audit, "wait s/lake --topic a --through now --timeout 7s", "is damaged")
 	m.run(exit.Done, "wait s/lake --topic b --through now")
 	m.run(exit.Audit, "plan --check", "is missing or corrupt")
+}
+
+func TestWaitDoesNotPassATableThatLacksAFileDuringAnErasure_Slow(t *testing.T) {
+	m := newManyTables(t, "a", "b")
+	m.loseFiles("a")
+	through := " --timeout 0s --through " + time.Now().UTC().Format(time.RFC3339)
+	_, err := forget.Add(m.Context(), m.raw, "s", "", forget.Selection{Keys: [][]byte{[]byte("nobody")}})
+	m.must(err)
+	m.run(exit.Audit, "wait s/lake --topic a"+through, "looks damaged", "an erasure may be changing it")
+	m.run(exit.Done, "wait s/lake --topic b"+through)
+	m.run(exit.Refused, "plan", "is missing or corrupt", "run `twgd run --once`")
+}
+
+func TestWaitPassesAnUninspectedTableOnlyIfThatIsNotPermitted_Slow(t *testing.T) {
+	m := newManyTables(t, "a")
+	line := "wait s/lake --timeout 0s --through " + time.Now().UTC().Format(time.RFC3339)
+	failData := func(fault storetest.Fault) {
+		m.lake.Fault(func(c storetest.Call) storetest.Fault {
+			if strings.Contains(c.Key, "_delta_log") {
+				return storetest.None
+			}
+			return fault
+		})
+	}
+	failData(storetest.Deny)
+	m.run(exit.Done, line, "not checked: whether rows or files are missing")
+	failData(storetest.Refuse)
+	m.run(exit.Audit, line, "could not be inspected")
+}
+
+func TestWaitDoesNotPassARolledBackTableUntilItIsRefilled_Slow(t *testing.T) {
+	t.Parallel()
+	l := newDamageLab(t, "delta", deltaTables)
+	l.load()
+	line := waitLine(hit, l.through)
+	bucket, err := objstore.Open(l.Context(), "file://"+l.dir+"/db/"+hit, objstore.Options{})
+	l.must(err)
+	defer bucket.Close()
+	rollBack, err := deltaSavepoint(l.Context(), bucket)
+	l.must(err)
+	l.load()
+	l.must(rollBack())
+	l.run(exit.Audit, line, "rolled back, and lacks 2 offsets", "`twgd apply -c "+l.file+"`")
+	l.run(exit.Done, "apply --yes")
+	l.run(exit.Done, line)
+}
+
+func TestAuditSaysThatItHasNotWithdrawnTheTimeOfAPausedSink_Slow(t *testing.T) {
+	t.Parallel()
+	l := newDamageLab(t, "delta", deltaTables)
+	l.load()
+	l.run(exit.Done, "sink pause s/db")
+	deleteFile(l)
+	l.run(exit.Audit, "audit", "a damaged table still shows a time through which it is complete", "it is paused")
 }
 
 func TestWaitForOneTopicCostsNoMoreAmongTenTimesTheTables_Slow(t *testing.T) {

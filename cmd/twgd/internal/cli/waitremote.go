@@ -24,6 +24,9 @@ import (
 // remoteWaitInterval is the pause between the requests to a node, each of which asks all nodes of its cluster.
 const remoteWaitInterval = 5 * time.Second
 
+// remoteReviewInterval is the pause between two inspections by a node.
+const remoteReviewInterval = 30 * time.Second
+
 // awaitRemote polls the status of a node, and has it review the tables before they count as complete. It keeps waiting
 // while the node is unreachable, as during a restart.
 func awaitRemote(ctx context.Context, address string, t *waitTarget, report func(pipeline.Completeness)) (pipeline.WaitResult, error) {
@@ -40,7 +43,11 @@ func awaitRemote(ctx context.Context, address string, t *waitTarget, report func
 			return result, err
 		}
 		report(result.Completeness)
-		if err := retry.Sleep(ctx, min(remoteWaitInterval, time.Until(t.deadline))); err != nil {
+		pause := remoteWaitInterval
+		if result.Unsettled != "" { // the status does not show that, so the next round inspects the tables again
+			pause = remoteReviewInterval
+		}
+		if err := retry.Sleep(ctx, min(pause, time.Until(t.deadline))); err != nil {
 			return result, err
 		}
 	}
@@ -92,10 +99,8 @@ func askReview(ctx context.Context, client *admin.Client, t *waitTarget, stream 
 			return result
 		case answer.Review != nil:
 			result.Review = *answer.Review
-			if damage := result.Damage(); damage != nil {
-				result.Completeness = pipeline.Completeness{HeldBy: damage.String()}
-			} else if result.Lacking != "" { // the status has a time from before that
-				result.Completeness = pipeline.Completeness{HeldBy: result.Lacking}
+			if held := result.Hold(); held != "" {
+				result.Completeness = pipeline.Completeness{HeldBy: held}
 			}
 			return result
 		}
