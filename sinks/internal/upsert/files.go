@@ -132,23 +132,30 @@ func (s Files) CheckRows(ctx context.Context) error {
 func (s Files) each(ctx context.Context, i int, wanted func(position uint32) bool, visit func(*stored)) error {
 	var r blockReader
 	return s.Index.use(ctx, s.Finder, s.Files[i].File, &r, func(g segment) error {
-		var rows []stored
-		err := r.read(g.entries, g.entries.all(), func(_ int, entries []byte) {
-			for ; len(entries) > 0; entries = entries[entrySize:] {
-				if row := g.row(entries); wanted(row.position) {
-					row.file = int32(i)
-					rows = append(rows, row)
-				}
+		return withinMemory(ctx, s.Files[i].File, func() error {
+			rows, err := g.rowsAt(&r, wanted)
+			for n := range rows {
+				rows[n].file = int32(i)
+				visit(&rows[n])
 			}
+			return err
 		})
-		if err == nil {
-			rows, err = g.withVersions(&r, rows)
-		}
-		for n := 0; n < len(rows) && err == nil; n++ {
-			visit(&rows[n])
-		}
-		return err
 	})
+}
+
+// rowsAt returns the rows for whose positions wanted returns true. It returns none after an error.
+func (g *segment) rowsAt(r *blockReader, wanted func(position uint32) bool) (rows []stored, _ error) {
+	err := r.read(g.entries, g.entries.all(), func(_ int, entries []byte) {
+		for ; len(entries) > 0; entries = entries[entrySize:] {
+			if row := g.row(entries); wanted(row.position) {
+				rows = append(rows, row)
+			}
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	return g.withVersions(r, rows)
 }
 
 // row decodes an entry.
@@ -157,10 +164,14 @@ func (g *segment) row(entry []byte) stored {
 	return stored{state: state{key: keyOf(entry), partial: place&partialFlag != 0}, position: uint32(g.position) + place&^partialFlag}
 }
 
-// find reads only the blocks whose range has some of the keys. It returns no rows after an error.
+// find reads only the blocks whose range has some of the keys that pass the filter. It returns no rows after an error.
 func (g *segment) find(r *blockReader, keys []key, hidden *roaring.Bitmap) (rows []stored, _ error) {
+	keys, err := g.sift(r, keys)
+	if len(keys) == 0 || err != nil {
+		return nil, err
+	}
 	var fences []uint64
-	err := r.read(g.fences, g.fences.all(), func(_ int, items []byte) {
+	err = r.read(g.fences, g.fences.all(), func(_ int, items []byte) {
 		for ; len(items) > 0; items = items[8:] {
 			fences = append(fences, binary.BigEndian.Uint64(items))
 		}
@@ -172,8 +183,7 @@ func (g *segment) find(r *blockReader, keys []key, hidden *roaring.Bitmap) (rows
 		rest := keys[sort.Search(len(keys), func(i int) bool { return keys[i].high >= fences[block] }):]
 		return rest[:sort.Search(len(rest), func(i int) bool { return block+1 < len(fences) && rest[i].high > fences[block+1] })]
 	}
-	blocks := slices.DeleteFunc(g.entries.all(), func(block int) bool { return len(within(block)) == 0 })
-	err = r.read(g.entries, blocks, func(block int, entries []byte) {
+	err = r.read(g.entries, blocksWith(keys, fences), func(block int, entries []byte) {
 		some := within(block)
 		for many := len(some) > len(entries); len(entries) > 0 && len(some) > 0; entries = entries[entrySize:] {
 			k := keyOf(entries)
@@ -194,6 +204,19 @@ func (g *segment) find(r *blockReader, keys []key, hidden *roaring.Bitmap) (rows
 		return nil, err
 	}
 	return g.withVersions(r, rows)
+}
+
+// blocksWith returns the blocks of entries whose range has some of the ascending keys.
+func blocksWith(keys []key, fences []uint64) (blocks []int) {
+	for block, first := range fences {
+		for len(keys) > 0 && keys[0].high < first {
+			keys = keys[1:]
+		}
+		if len(keys) > 0 && (block+1 == len(fences) || keys[0].high <= fences[block+1]) {
+			blocks = append(blocks, block)
+		}
+	}
+	return blocks
 }
 
 // withVersions completes rows, and sorts them by position.

@@ -54,7 +54,7 @@ func shortHash(text string) string {
 
 // cachedName ends with the version of the layout.
 func cachedName(f tablesink.File) string {
-	return shortHash(fmt.Sprintf("%s %d %d", f.Location, f.Size, f.Rows)) + ".1"
+	return shortHash(fmt.Sprintf("%s %d %d", f.Location, f.Size, f.Rows)) + ".2"
 }
 
 func (x *Index) path(f tablesink.File) (_ string, err error) {
@@ -108,6 +108,13 @@ type segment struct {
 	versions section // in the order of the rows
 	entries  section // sorted by key
 	fences   section // the first 8 bytes of each block of entries
+	filter   section // of the keys
+}
+
+// entry locates a key in its segment.
+type entry struct {
+	key   key
+	place uint32
 }
 
 const (
@@ -120,7 +127,8 @@ func segmentsOf(rows int64) (out []segment) {
 		s := segment{position: position, versions: section{block, len(keyed.Version{}), int(min(segmentRows, rows-position))}}
 		s.entries = section{s.versions.end(), entrySize, s.versions.items}
 		s.fences = section{s.entries.end(), 8, s.entries.blocks()}
-		out, block = append(out, s), s.fences.end()
+		s.filter = section{s.fences.end(), wordSize, filterWords(s.entries.items)}
+		out, block = append(out, s), s.filter.end()
 	}
 	return out
 }
@@ -224,10 +232,6 @@ func (x *Index) build(f tablesink.File, content *parquetfile.File, columns *mapp
 }
 
 func (x *Index) encode(to io.Writer, content *parquetfile.File, columns *mapping.Table) error {
-	type entry struct {
-		key   key
-		place uint32
-	}
 	w, entries := &blockWriter{Writer: bufio.NewWriterSize(to, blocksAhead*blockSize)}, make([]entry, 0, min(content.NumRows(), segmentRows))
 	endSegment := func() {
 		w.endBlock()
@@ -241,6 +245,7 @@ func (x *Index) encode(to io.Writer, content *parquetfile.File, columns *mapping
 			w.add(binary.BigEndian.AppendUint64(item[:0], entries[i].key.high))
 		}
 		w.endBlock()
+		writeFilter(w, entries)
 		entries = entries[:0]
 	}
 	err := readStates(content, columns, func(row *state) {
@@ -316,10 +321,13 @@ func (x *Index) use(ctx context.Context, v tablesink.Finder, e tablesink.File, r
 			continue
 		}
 		cached.Close()
-		var content *parquetfile.File
-		if content, err = v.Open(ctx, e); err == nil {
-			cached, err = x.build(e, content, v.Columns)
-		}
+		err = withinMemory(ctx, e, func() error {
+			content, err := v.Open(ctx, e)
+			if err == nil {
+				cached, err = x.build(e, content, v.Columns)
+			}
+			return err
+		})
 		if r.from = cached; err == nil {
 			err = f(s)
 		}

@@ -40,7 +40,6 @@ type Keeper struct {
 	Reread sinks.Reread
 
 	needsEarlier atomic.Bool
-	largeTurn    chan struct{} // held while a plan is made for a table with large files
 
 	mu    sync.Mutex
 	forms map[formKey]*form
@@ -49,7 +48,7 @@ type Keeper struct {
 // NewKeeper returns the Keeper of a sink whose Encoder has the option Latest. optionsOf returns the options of a table,
 // and keyOf the Key that was last seen in its metadata.
 func NewKeeper(e *tablesink.Encoder, optionsOf func(tablesink.Table) *keyed.Options, keyOf func(tablesink.Table) Key) *Keeper {
-	return &Keeper{encoder: e, optionsOf: optionsOf, keyOf: keyOf, largeTurn: make(chan struct{}, 1), forms: map[formKey]*form{}}
+	return &Keeper{encoder: e, optionsOf: optionsOf, keyOf: keyOf, forms: map[formKey]*form{}}
 }
 
 // RewriteAgain implements sinks.RepeatedRewriter.

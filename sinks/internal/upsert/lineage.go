@@ -137,17 +137,19 @@ func (s Files) eachLineage(ctx context.Context, positions Positions, visit func(
 		if wanted == nil {
 			continue
 		}
-		f, err := s.Open(ctx, e.File)
-		if err != nil {
-			return err
-		}
-		err = readLineages(f, s.Columns, func(first, n int64) bool { return wanted.IntersectsWithInterval(uint64(first), uint64(first+n)) },
-			func(position int64, text []byte) error {
-				if !wanted.Contains(uint32(position)) {
-					return nil
-				}
-				return visit(place{int32(i), uint32(position)}, text)
-			})
+		err := withinMemory(ctx, e.File, func() error {
+			f, err := s.Open(ctx, e.File)
+			if err != nil {
+				return err
+			}
+			return readLineages(f, s.Columns, func(first, n int64) bool { return wanted.IntersectsWithInterval(uint64(first), uint64(first+n)) },
+				func(position int64, text []byte) error {
+					if !wanted.Contains(uint32(position)) {
+						return nil
+					}
+					return visit(place{int32(i), uint32(position)}, text)
+				})
+		})
 		if err != nil {
 			return err
 		}

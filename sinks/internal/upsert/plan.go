@@ -55,20 +55,9 @@ func offsetOf(v *keyed.Version) record.Span {
 	return record.Span{From: offset, To: offset + 1}
 }
 
-// largeFile is the size from which indexing or searching a stored file takes too much memory to do it for many tables at once.
-const largeFile = 1 << 20
-
 // Decide returns the Plan for one version of the table. fit returns how a file goes into it, without changes.
 // The Plan is valid until the next call.
 func (c *Changes) Decide(ctx context.Context, t Table, fit func(*parquetfile.Layout) (mapping.Fit, error)) (*Plan, error) {
-	if isLarge := func(f File) bool { return f.Size >= largeFile }; slices.ContainsFunc(t.Rows.Files, isLarge) || slices.ContainsFunc(t.Deleted.Files, isLarge) {
-		select {
-		case c.keeper.largeTurn <- struct{}{}:
-			defer func() { <-c.keeper.largeTurn }()
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
-		}
-	}
 	c.discardRecalled()
 	p := &Plan{Hide: Positions{}, writer: writer{rewriter: c.keeper.encoder.Rewriter, table: t.Rows}, newest: map[log]int64{}}
 	for _, f := range c.part.Files {

@@ -102,7 +102,11 @@ func (p *Plan) sweepFile(ctx context.Context, i int, s *sweep) error {
 	if err != nil || earlier.IsEmpty() {
 		return err
 	}
-	unmarked, err := p.table.unmarked(ctx, f, s.Marks)
+	var unmarked *roaring.Bitmap
+	err = withinMemory(ctx, f.File, func() (err error) {
+		unmarked, err = p.table.unmarked(ctx, f, s.Marks)
+		return err
+	})
 	if err != nil || !earlier.Intersects(unmarked) {
 		return err
 	}
