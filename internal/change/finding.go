@@ -119,6 +119,9 @@ func (f Finding) spans(raw map[record.Partition]record.Span, k *Sink) Spans {
 	if f.Kind == Unreadable || f.Kind == "uncounted" || f.Kind == Unsound || f.Kind == RolledBack {
 		return f.unreadableSpans(raw, k)
 	}
+	if f.Kind == RowsExtra && k.Replica { // not the row's own record removes it, but a later one of any partition
+		f.Partition, f.Span = nil, nil
+	}
 	out := Spans{}
 	for p, span := range raw {
 		if f.Span != nil {

@@ -108,6 +108,7 @@ func (s *Config) StoredFacts(ctx context.Context, bucket objstore.Bucket, derive
 	f := &change.Facts{NoRaw: s.Sole, Forward: change.Forward{Settings: settings[change.WholeStream], Keys: s.Keys, State: states[change.WholeStream]}}
 	for _, c := range s.Sinks {
 		k := change.Sink{Name: c.Name, Typed: c.Options.Typed(), Settings: settings[c.Name], Keys: s.Keys.Sinks[c.Name], State: states[c.Name]}
+		k.Replica = sinks.KeepsLatest(c.Options)
 		k.Keeps = ability.RowRetention(c.Options)
 		k.Rename = ability.OverridesOf(c.Options).Rename
 		if err == nil {
