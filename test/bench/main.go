@@ -71,8 +71,8 @@ var aloneSections = []section{{"dedup", measureDedup}, {"latest", measureLatest}
 	{"topics10", measureTopics(10, deltaTables, icebergTables)},
 	{"topics100", measureTopics(100, deltaTables, icebergTables, separateStreams)},
 	{"topics1000", measureTopics(1000, deltaTables, icebergTables)},
-	{"replicas100", measureTopics(100, deltaReplicas, icebergReplicas)},
-	{"replicas1000", measureTopics(1000, deltaReplicas, icebergReplicas)},
+	{"replicas100", measureReplicas(100)},
+	{"replicas1000", measureReplicas(1000)},
 }
 
 // clusterSections need no server. -only cluster selects all of them.

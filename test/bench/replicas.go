@@ -31,6 +31,21 @@ func (f *changeFeed) next(topic string) (id int, deleted bool) {
 	return f.random.IntN(newest + 1), f.random.IntN(10) == 0
 }
 
+// measureReplicas returns a section that runs so many replicas beside as many appended tables, for one format after the other.
+func measureReplicas(count int) func(context.Context, *bench) error {
+	return func(ctx context.Context, b *bench) error {
+		return errors.Join(measureTopics(count, deltaTables, deltaReplicas)(ctx, b), measureTopics(count, icebergTables, icebergReplicas)(ctx, b))
+	}
+}
+
+// compareDelays reports the ratio of the longest delays, if a node with replicas has run beside one with appended tables.
+func (m *manyTopics) compareDelays() {
+	if len(m.nodes) == 2 && !m.nodes[0].layout.isReplica() && m.nodes[1].layout.isReplica() {
+		appended, replicas := m.nodes[0], m.nodes[1]
+		m.add(replicas, "longest delay / that of appended tables", "ratio", replicas.longestDelay/appended.longestDelay, aim{AtMost: 1.2})
+	}
+}
+
 // auditReplicas stops each node that writes replicas, and compares its tables with raw. A count cannot show that the right rows were replaced.
 func (m *manyTopics) auditReplicas(ctx context.Context) error {
 	for _, n := range m.nodes {

@@ -17,8 +17,8 @@ import (
 
 const (
 	scatteredUpdates = 3000 // of one commit
-	warmingCommits   = 3    // that are not measured
-	scatteredCommits = 60
+	warmingCommits   = 20   // are not measured, because they cause the compaction of the first load
+	scatteredCommits = 48   // include three compactions of their own files
 )
 
 // narrowDigest is a query for the number of rows, of keys and of updated rows.
@@ -84,7 +84,7 @@ func (b *bench) updateScattered(ctx context.Context, name string, format replica
   - name: bench
     source: {kafka: {brokers: [%q], partitions: {narrow: [0]}}}
     raw: {to: "file://%s/raw", flush: {age: 20ms}}
-    decode: {value: {format: json, columns: {id: bigint, qty: int, status: text}}}
+    decode: {value: {format: json, columns: {id: bigint, qty: bigint, status: text}}}
     sinks: [{name: lake, %s, keep: latest, key: [id], key_from: value, deletes: ignore, metadata: key, roll: {rows: %d}}}]
 `, feed.broker.ListenAddrs()[0], dir, sink, roll)
 	}
@@ -92,10 +92,8 @@ func (b *bench) updateScattered(ctx context.Context, name string, format replica
 	if err := feed.insert(ctx); err != nil {
 		return nil, err
 	}
-	for range 2 { // the second run ends the compactions of the first load
-		if _, err := b.runOnce(ctx, dir, stream(rows)); err != nil {
-			return nil, err
-		}
+	if _, err := b.runOnce(ctx, dir, stream(rows)); err != nil {
+		return nil, err
 	}
 	n, err := startNode(ctx, b.twgd, dir, stream(scatteredUpdates), nil)
 	if err != nil {
@@ -110,6 +108,7 @@ func (b *bench) updateScattered(ctx context.Context, name string, format replica
 	if err != nil {
 		return nil, err
 	}
+	b.say("%s: %.0f ms for a commit", name, perCommit[0])
 	b.report.add(name+": CPU time of a commit", "ms", perCommit)
 	b.report.add(name+": peak memory", "MiB", []float64{float64(u.peak) / (1 << 20)})
 	var got [3]int
@@ -129,11 +128,14 @@ func (b *bench) commitScattered(ctx context.Context, name string, n *node, feed 
 			if err := feed.update(ctx); err != nil {
 				return err
 			}
+			if err := n.awaitQuiet(ctx, 50*time.Millisecond); err != nil { // polling the metrics would add to its CPU time
+				return err
+			}
 			if _, _, err := n.await(ctx, "twg_sink_records_total", float64(feed.updated)); err != nil {
 				return err
 			}
 		}
-		return nil
+		return n.awaitQuiet(ctx, time.Second)
 	}
 	if err := commit(warmingCommits); err != nil {
 		return nil, err
@@ -150,6 +152,19 @@ func (b *bench) commitScattered(ctx context.Context, name string, n *node, feed 
 		return nil, err
 	}
 	return []float64{float64(spent) / float64(time.Millisecond) / scatteredCommits}, b.keepProfile("scattered, "+name, profile)
+}
+
+// awaitQuiet waits for a period in which the node uses at most a tenth of a core.
+func (n *node) awaitQuiet(ctx context.Context, period time.Duration) error {
+	for {
+		before := cpuOf(procFile(n.cmd.Process.Pid, "stat"))
+		if err := n.sleep(ctx, period); err != nil {
+			return err
+		}
+		if cpuOf(procFile(n.cmd.Process.Pid, "stat"))-before <= period/10 {
+			return nil
+		}
+	}
 }
 
 // narrowFeed produces the changes of a table with three columns to a broker in memory.

@@ -93,6 +93,7 @@ func measureTopics(count int, layouts ...layout) func(context.Context, *bench) e
 				break
 			}
 		}
+		m.compareDelays()
 		if err := errors.Join(err, m.reportMemory()); err != nil {
 			return err
 		}
@@ -256,11 +257,35 @@ func (m *manyTopics) watchTrickle(ctx context.Context) error {
 	if err := m.trickle(ctx, m.rollAge/2); err != nil {
 		return err
 	}
-	err := m.count("trickle", func() error { return m.trickle(ctx, 2*m.rollAge) })
+	err := m.count("trickle", func() error { return m.profiled(func() error { return m.trickle(ctx, 2*m.rollAge) }) })
 	for _, n := range m.nodes {
 		m.add(n, "trickle, longest delay of a record", "s", n.longestDelay, aim{AtMost: 1.5 * m.rollAge.Seconds()})
 	}
 	return err
+}
+
+// profiled stores a CPU profile of each node while work runs, if -profile is set.
+func (m *manyTopics) profiled(work func() error) error {
+	if m.profile == "" {
+		return work()
+	}
+	var running []*cpuProfile
+	for _, n := range m.nodes {
+		p, err := beginProfile(n.dir)
+		if err != nil {
+			return err
+		}
+		running = append(running, p)
+	}
+	failures := work()
+	for i, p := range running {
+		found, err := p.end()
+		if err == nil {
+			err = m.keepProfile(m.report.section+", "+string(m.nodes[i].layout), found)
+		}
+		failures = errors.Join(failures, err)
+	}
+	return failures
 }
 
 // trickle sends 50 records a second to 5% of the topics, and one in ten seconds to 60%.
