@@ -59,6 +59,28 @@ func (s *Sink) CheckAccess(ctx context.Context) error {
 	})
 }
 
+// excuseReader lets a user who may insert into no column inspect and audit a table. CheckAccess still reports that user.
+func excuseReader(columns map[string]found) {
+	for _, c := range columns {
+		if c.insert {
+			return
+		}
+	}
+	for name, c := range columns {
+		c.insert = true
+		columns[name] = c
+	}
+}
+
+const readableSQL = `SELECT 1 FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
+WHERE n.nspname = $1 AND c.relname = $2 AND c.relpersistence = 'p' AND has_table_privilege(c.oid, 'SELECT')`
+
+// mayRead reports whether one of twgd's own tables exists, and the user may read it.
+func (s *session) mayRead(ctx context.Context, n name) (bool, error) {
+	rows, err := s.query(ctx, readableSQL, n.schema, n.table)
+	return len(rows) > 0, err
+}
+
 // notOwner is the error for columns that twgd would add if it owned the table.
 func (s *Sink) notOwner(t *table, columns []target) error {
 	return s.blocks("must be owner of table %s to add columns for new fields; set create: false, or have the owner run: %s;", t.name, addColumnsSQL(t, columns))

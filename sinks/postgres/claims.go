@@ -41,7 +41,11 @@ type claims map[string]claim
 
 // readClaims sets t.claims. If create is set, it creates claimsTable, provided that the user may.
 func readClaims(ctx context.Context, ss *session, t *table, create bool) error {
-	usable, err := ss.useOptional(ctx, name{t.name.schema, claimsTable}, claimsColumns, create)
+	stored := name{t.name.schema, claimsTable}
+	usable, err := ss.useOptional(ctx, stored, claimsColumns, create)
+	if !usable && err == nil && t.readOnly { // an audit must find the fields in the same columns as the writer
+		usable, err = ss.mayRead(ctx, stored)
+	}
 	if !usable {
 		return err
 	}

@@ -371,6 +371,9 @@ var errConvertible = fmt.Errorf("if this sink wrote the table, undo the edit, or
 
 func (s *Sink) fit(t *table, rows [][][]byte) error {
 	columns := columnsIn(rows)
+	if s.opts.ReadOnly {
+		excuseReader(columns)
+	}
 	if err := s.checkIDColumn(t, columns); err != nil {
 		return err
 	}
