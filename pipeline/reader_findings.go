@@ -75,7 +75,16 @@ func (s *RawReader) inspect(ctx context.Context, search apply.Search) apply.Dete
 			d.Unchecked = append(d.Unchecked, "rows may be missing, and could not be counted: "+unchecked[0].Text)
 		}
 	}
+	if len(d.Found) == 0 {
+		d.Found = d.Doubts
+	}
 	return d
+}
+
+// isDatabase reports whether a sink's tables are in a database. Its users can empty them without changing their coverage.
+func isDatabase(sink sinks.Sink) bool {
+	can := ability.Of(sink)
+	return can.TableRewriter != nil && can.BulkRewriter == nil
 }
 
 // countRows audits sink i closely enough to find its missing rows.

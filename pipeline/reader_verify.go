@@ -14,6 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/internal/findings"
 	"github.com/stream-arrow/twgd/pipeline/internal/gaps"
 	"github.com/stream-arrow/twgd/pipeline/internal/verdicts"
+	"github.com/stream-arrow/twgd/sinks"
 )
 
 // Verify is the audit of `twgd audit` and of nodes. Unlike Audit, it confirms its findings, stores them, and repeats the
@@ -49,6 +50,9 @@ func (s *RawReader) verify(ctx context.Context, o audit.Options) (v verification
 	}
 	check := a.Check(before)
 	check.Found = append(check.Found, s.inspectUnusable(ctx, &v.Report)...)
+	if o.Budget == 0 && o.Values {
+		check.Found = append(check.Found, s.doubtReplicas(ctx, &v.Report)...)
+	}
 	after, failure := s.findingLog().Record(ctx, check)
 	entry := &after.Number
 	if failure != nil {
@@ -96,6 +100,25 @@ func (s *RawReader) inspectUnusable(ctx context.Context, r *audit.Report) (found
 		}
 	}
 	return found
+}
+
+// doubtReplicas looks for truncated replicas in the databases in which an audit has missed no row.
+func (s *RawReader) doubtReplicas(ctx context.Context, r *audit.Report) (doubts []change.Finding) {
+	for i, c := range s.Config.Sinks {
+		passed := func(v audit.SinkVerdict) bool { return v.Name == c.Name && v.Verdict == audit.Accounted }
+		if s.Config.Sole() || !sinks.KeepsLatest(c.Options) || !slices.ContainsFunc(r.Sinks, passed) {
+			continue
+		}
+		sink, err := s.NewSink(ctx, i)
+		if err != nil { // the audit has just done the same
+			continue
+		}
+		if isDatabase(sink) {
+			doubts = append(doubts, s.forApply().Detect(ctx, apply.Search{Sink: c.Name, Selected: func(string) bool { return true }}).Doubts...)
+		}
+		_ = sink.Close() // it was not opened
+	}
+	return doubts
 }
 
 // auditResults returns what a `twgd audit` has checked of raw, and of each sink that it has not skipped.

@@ -80,9 +80,10 @@ func (s *Stream) reportFindings(ctx context.Context, o *openStream, d apply.Dete
 	if len(d.Found) == 0 {
 		return
 	}
-	first := d.Found[0]
-	s.log.Error("an inspection has found a damaged table; `twgd status` has the remedy", "sink", first.Sink, "topic", first.Topic,
-		"reason", change.KindOf(first.Kind).Symptom, "detail", strings.Join(d.Details, "; "))
+	if first := d.Found[0]; first.Class() == change.Damage {
+		s.log.Error("an inspection has found a damaged table; `twgd status` has the remedy", "sink", first.Sink, "topic", first.Topic,
+			"reason", change.KindOf(first.Kind).Symptom, "detail", strings.Join(d.Details, "; "))
+	}
 	_ = o.findings.Report(ctx, d.Found...) // the watcher retries, and logs the error
 }
 
@@ -111,8 +112,14 @@ func (s *Stream) review(ctx context.Context, o *openStream, sink, topic string) 
 	return review
 }
 
-// settleFindings ends a single load. It inspects the suspected tables, and withdraws the times of the damaged ones.
+// settleFindings ends a single load. It inspects the suspected tables and those in databases, and withdraws the times of the
+// damaged ones.
 func (s *Stream) settleFindings(ctx context.Context, o *openStream) error {
+	for i, sink := range o.sinks {
+		if isDatabase(sink) {
+			o.suspects.Add(findings.Table{Sink: s.cfg.Sinks[i].Name})
+		}
+	}
 	if err := o.suspects.Settle(ctx); err != nil {
 		s.log.Warn("a table that may be damaged could not be inspected; run `twgd plan`", "error", err)
 	}

@@ -57,7 +57,7 @@ func (c Column) String() string {
 type Sink struct {
 	Name     string
 	Typed    bool
-	Replica  bool // it keeps the latest row of each key
+	Replica  bool           // it keeps the latest row of each key
 	Settings Settings       // as configured
 	Keys     config.Structs // classifies its settings
 	Key      ValueKey

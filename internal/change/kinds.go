@@ -45,6 +45,7 @@ const (
 	Unreadable       = "unreadable"
 	Unsound          = "unsound"
 	OldRowsMissing   = "old_rows_missing"
+	OldRowsAbsent    = "old_rows_absent"
 	OldRowsWrong     = "old_rows_wrong"
 	StartedLate      = "started_late"
 	RolledBack       = "rolled_back"
@@ -71,6 +72,7 @@ var Kinds = map[string]Kind{
 	Unlogged:       {Class: Damage, Remedy: ByRewrite, Symptom: "an audit has found missing or changed rows"},
 	OldRowsMissing: {Class: Damage, Remedy: ByBackup, Symptom: "rows that are older than raw are missing"},
 	OldRowsWrong:   {Class: Damage, Remedy: ByBackup, Symptom: "rows differed from raw, and were not repaired before raw deleted their records"},
+	OldRowsAbsent:  {Class: Doubt, Remedy: ByBackup, Symptom: "its file was replaced, as by TRUNCATE, and it has no row that is older than raw"},
 	RolledBack:     {Class: Damage, Remedy: ByRewrite, Symptom: "a rollback has undone its last rebuild, and with it any mask"},
 	Unmasked:       {Class: Damage, Remedy: ByMask, Symptom: "after a rollback, rows that are older than raw may have unmasked values again"},
 	StartedLate:    {Class: Doubt, Remedy: ByResend, Symptom: "it lacks the keys whose latest record raw had already deleted"},

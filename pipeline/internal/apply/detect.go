@@ -21,6 +21,8 @@ import (
 // Detection is the result of Detect.
 type Detection struct {
 	Found []change.Finding
+	// Doubts has findings that count only if no damage explains them.
+	Doubts []change.Finding
 	// Details describes the damage, and may name files.
 	Details []string
 	// Suspect means that rows may be missing, which only an audit can confirm.
@@ -35,6 +37,8 @@ type Detection struct {
 	Limit string
 
 	topics []string // of the damaged tables
+	// causes has the details of each finding about a whole table.
+	causes map[change.Subject][]string
 }
 
 // Search says where and how Detect looks for damage.
@@ -85,8 +89,15 @@ func (s *Reader) confirm(ctx context.Context, search Search, first Detection, be
 		return Detection{Unsettled: seen + ", and could not be inspected again: " + ReasonOf(err)}
 	}
 	second.Found = missingInBoth(first.Found, second.Found)
-	if len(second.Found) > 0 && (after.Rewrite != before.Rewrite || erasing) {
-		return Detection{Unsettled: seen + ", but an apply or an erasure may be changing it; if that does not end, run `twgd plan -c FILE`"}
+	count := len(second.Found)
+	switch {
+	case after.Rewrite != before.Rewrite:
+		second.Found = nil
+	case erasing: // it can delete other files during each look, but none that the next version still has
+		second.Found = slices.DeleteFunc(second.Found, func(f change.Finding) bool { return !first.sharesCause(&second, f) })
+	}
+	if len(second.Found) < count {
+		second.Unsettled = seen + ", but an apply or an erasure may be changing it; if that does not end, run `twgd plan -c FILE`"
 	}
 	second.Suspect = second.Suspect || first.Suspect
 	second.Lacking = cmp.Or(first.Lacking, second.Lacking)
@@ -94,6 +105,11 @@ func (s *Reader) confirm(ctx context.Context, search Search, first Detection, be
 	second.Limit = cmp.Or(first.Limit, second.Limit)
 	second.Unchecked = append(first.Unchecked, second.Unchecked...)
 	return second
+}
+
+// sharesCause reports whether two looks have found the same damage in the table of a finding.
+func (d *Detection) sharesCause(other *Detection, f change.Finding) bool {
+	return slices.ContainsFunc(d.causes[f.Subject()], func(cause string) bool { return slices.Contains(other.causes[f.Subject()], cause) })
 }
 
 func (s *Reader) proofs() proof.Store { return proof.Store{Bucket: s.Bucket, Stream: s.Config.Name} }
@@ -129,6 +145,7 @@ func (s *Reader) lookAgain(ctx context.Context, search Search) (_ Detection, err
 
 func (s *Reader) lookForDamage(ctx context.Context, search Search) (d Detection, _ error) {
 	began := time.Now().UTC()
+	d.causes = map[change.Subject][]string{}
 	r, err := s.newRebuilder(ctx, search.Sink, Request{KeepPlans: true, Spans: rebuild.Offsets{}}, true)
 	if err != nil {
 		return d, err
@@ -175,6 +192,9 @@ func (s *Reader) lookForDamage(ctx context.Context, search Search) (d Detection,
 	if allFilled && written > 0 && len(d.Found)+len(d.Unchecked) == 0 && d.Unsettled == "" {
 		seen, err := r.suspectEmptiness(ctx)
 		d.Suspect, d.Limit = d.Suspect || seen.damage != "", seen.limit
+		if err == nil && seen != (suspicion{}) {
+			d.Doubts, err = r.doubtOldRows(ctx, states)
+		}
 		if err != nil {
 			d.Fail(notInspected, err)
 		}
@@ -215,6 +235,7 @@ func (d *Detection) add(t *rebuild.TableState, j *rebuild.Job, began time.Time) 
 		if t.Name != "" {
 			f.Topic = t.Partitions[0].Topic
 		}
+		d.causes[f.Subject()] = t.Damage
 		d.Found = append(d.Found, f)
 	case len(t.Damage) > 0:
 		d.Suspect = true

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"sync"
 
 	"github.com/stream-arrow/twgd/internal/ability"
@@ -22,12 +23,12 @@ const (
 )
 
 // looksTruncated asks the table of each topic whether it may have been emptied, and has got rows since.
-func (r *rebuilder) looksTruncated(ctx context.Context) (bool, error) {
+func (r *rebuilder) looksTruncated(ctx context.Context, partitions []record.Partition) (bool, error) {
 	j := r.job
 	rejected := sync.OnceValues(func() (change.Spans, error) {
 		return unresolved.EverRejected(ctx, rejects.NewIndex(r.Bucket, j.Stream), j.Name)
 	})
-	for _, topic := range record.TopicNames(j.Partitions) {
+	for _, topic := range record.TopicNames(partitions) {
 		table, err := sinks.ForTopic(ctx, j.Sink, topic)
 		probed := ability.Of(table).Truncatable
 		if err != nil || probed == nil { // a table that does not open is reported already
@@ -35,7 +36,7 @@ func (r *rebuilder) looksTruncated(ctx context.Context) (bool, error) {
 		}
 		suspect, err := probed.LooksTruncated(ctx, func() (id *record.ID, _ error) {
 			except, err := rejected()
-			for _, p := range j.Partitions {
+			for _, p := range partitions {
 				if p.Topic == topic && id == nil && err == nil {
 					id, err = r.oldestID(ctx, p, except[p])
 				}
@@ -110,7 +111,7 @@ func (r *rebuilder) suspectEmptiness(ctx context.Context) (suspicion, error) {
 	case !r.opt.KeepPlans || r.allRows:
 		return suspicion{}, nil
 	}
-	truncated, err := r.looksTruncated(ctx)
+	truncated, err := r.looksTruncated(ctx, r.job.Partitions)
 	if !truncated || err != nil {
 		return suspicion{}, err
 	}
@@ -121,6 +122,47 @@ func (r *rebuilder) suspectEmptiness(ctx context.Context) (suspicion, error) {
 		}
 	}
 	return suspicion{damage: "the oldest rows are missing, as after a TRUNCATE"}, nil
+}
+
+// doubtOldRows returns a doubt for each replica that may have been truncated, and has no row older than raw. An audit
+// misses no row of such a table if raw has deleted all records from before the truncate.
+func (r *rebuilder) doubtOldRows(ctx context.Context, tables []rebuild.TableState) (doubts []change.Finding, _ error) {
+	known, err := r.Config.Findings(r.Bucket).Load(ctx)
+	if err != nil || !sinks.KeepsLatest(r.job.Sink) {
+		return nil, err
+	}
+	for _, t := range tables {
+		isLoss := func(f change.Finding) bool { // also an accepted one
+			return f.Kind == change.OldRowsMissing && f.Sink == r.sink.Name && slices.ContainsFunc(t.Partitions, func(p record.Partition) bool { return isAbout(f, p) })
+		}
+		if !t.Older || slices.ContainsFunc(known.Findings, isLoss) {
+			continue
+		}
+		loss, err := r.lossIfTruncated(ctx, t)
+		if err != nil {
+			return nil, err
+		}
+		for _, f := range loss.found { // its span must not grow with raw's retention, or an acceptance would not last
+			f.Kind, f.Detector, f.Span = change.OldRowsAbsent, change.AnInspection, &record.Span{From: f.Span.From, To: f.Span.From + 1}
+			doubts = append(doubts, f)
+		}
+	}
+	return slices.DeleteFunc(doubts, known.Excuses), nil
+}
+
+// lossIfTruncated returns what a replica has lost before raw, if it looks truncated and has no row of that age.
+func (r *rebuilder) lossIfTruncated(ctx context.Context, t rebuild.TableState) (none oldLoss, _ error) {
+	if truncated, err := r.looksTruncated(ctx, t.Partitions); !truncated || err != nil {
+		return none, err
+	}
+	if kept, err := r.hasEarlierRow(ctx, t.Table, nil, rebuild.Inspection{Unsound: true}); kept || err != nil {
+		return none, err
+	}
+	written, err := r.writtenBeforeRaw(ctx, t.Partitions, t.Inspection)
+	if err != nil {
+		return none, err
+	}
+	return r.assessLoss(ctx, r.sink, nil, written)
 }
 
 // isSmall reports whether an audit of the stream is cheap.

@@ -80,7 +80,7 @@ func symptom(group List) string {
 	if total > 0 {
 		text += " (" + plural.Count(total, "row") + ")"
 	}
-	if f.Repairable() || f.Partition == nil || f.Span == nil {
+	if f.Repairable() || f.Partition == nil || f.Span == nil || f.Kind == change.OldRowsAbsent {
 		return text
 	}
 	text += fmt.Sprintf(" at offsets %v of %s/%d", *f.Span, termtext.Line(f.Topic), *f.Partition)
@@ -119,6 +119,8 @@ func remedy(f change.Finding, stream string) string {
 		return "to mask them, run `twgd apply" + ofStream + " --allow-loss`; " + accept
 	case f.Kind == change.StartedLate:
 		return "have the source send all rows again; afterwards, or " + accept
+	case f.Kind == change.OldRowsWrong:
+		return "correct those rows yourself, or restore them from a backup; afterwards, or " + accept
 	case kind.Remedy == change.ByBackup && f.Depth == change.Unprovable:
 		return "restore the table from a backup, or have the source send all rows again; afterwards, or " + accept
 	case kind.Remedy == change.ByBackup:

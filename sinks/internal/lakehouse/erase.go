@@ -30,6 +30,7 @@ func (f *Front) EraseAll(ctx context.Context, records map[record.Partition][]sin
 	results := map[record.Partition]sinks.EraseResult{}
 	for t, records := range tablesink.ByTable(records, f.shared.tableOf) {
 		if err := f.apply(ctx, t, tablesink.SelectRecords(records), true, results); err != nil {
+			f.shared.Upkeep.Failed(t, err)
 			return results, t.Failure("erase rows from", err)
 		}
 	}
@@ -41,6 +42,7 @@ func (f *Front) SearchAll(ctx context.Context, filter sinks.Filter, below map[re
 	results := map[record.Partition]sinks.EraseResult{}
 	for t, below := range tablesink.ByTable(below, f.shared.tableOf) {
 		if err := f.apply(ctx, t, tablesink.SelectMatching(filter, below), erase, results); err != nil {
+			f.shared.Upkeep.Failed(t, err)
 			return results, t.Failure("search", err)
 		}
 	}

@@ -88,7 +88,7 @@ func (u *Upkeep) Start(t Table, work func(context.Context) error) bool {
 	return true
 }
 
-// Failed raises a suspicion if maintenance has met a missing or corrupt file.
+// Failed raises a suspicion if maintenance or an erasure has met a missing or corrupt file.
 func (u *Upkeep) Failed(t Table, err error) {
 	if u.Suspect != nil && err != nil && (errors.Is(err, objstore.ErrNotFound) || t.Failure("maintain", err).Kind == sinks.Blocked) {
 		u.Suspect(t)

@@ -16,6 +16,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/change/standing"
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/pipeline/forget"
 )
 
 var (
@@ -41,6 +42,8 @@ var accidents = []accident{
 	{name: "a wait misses a table", sinks: []string{"postgres"}, kind: "unsound", class: damage, happen: then(executes("DROP TABLE hit"), waits)},
 	{name: "a truncated replica gets new rows", sinks: []string{"postgres"}, kind: "rows_missing", class: damage,
 		prepare: func(l *damageLab) { l.options = ", keep: latest" }, happen: then(executes("TRUNCATE hit"), loadMore, plans, waits)},
+	{name: "a single load follows a truncate", sinks: []string{"postgres"}, kind: "rows_missing", class: damage, happen: then(executes("TRUNCATE hit"), loadsStrictly)},
+	{name: "an erasure misses a data file", sinks: lakes, kind: "unsound", class: damage, happen: then(deleteFile, erasesUntilAFinding)},
 	{name: "a row is doubled", sinks: []string{"postgres"}, kind: "rows_extra", class: damage, happen: then(executes(doubleRow), audits("--values")),
 		correct: executes("DELETE FROM hit WHERE _twg_record_id = " + twinID)},
 	{name: "a backup brings a deleted row back", sinks: []string{"postgres"}, kind: "rows_extra", class: damage, prepare: replica,
@@ -69,6 +72,8 @@ var accidents = []accident{
 		happen: then((*damageLab).expireRaw, dropTable, repairsInPart("", "--kind old_rows_missing"))},
 	{name: "a replica is emptied and repaired", sinks: []string{"postgres"}, kind: "old_rows_missing", class: damage, accepted: true, prepare: replica,
 		happen: then((*damageLab).expireRaw, executes("TRUNCATE hit"), audits("--values"), repairsInPart("", "--kind old_rows_missing"))},
+	{name: "a replica is emptied of rows that are all older than raw", sinks: []string{"postgres"}, kind: "old_rows_absent", class: doubt, accepted: true, prepare: replica,
+		happen: then((*damageLab).expireRaw, truncateOldRows, warnsInAnAudit)},
 	{name: "a replica loses an old file", sinks: lakes, kind: "old_rows_missing", class: damage, accepted: true, prepare: replica,
 		happen: then((*damageLab).expireRaw, deleteFile, repairsInPart("--allow-loss", "--kind old_rows_missing"))},
 	{name: "a table with old rows is dropped and repaired", sinks: tableSinks, kind: "old_rows_missing", class: damage, accepted: true,
@@ -104,6 +109,30 @@ func audits(flags string) func(*damageLab) {
 		l.run(exit.Audit, "audit "+flags)
 		l.damaged = true
 	}
+}
+
+func loadsStrictly(l *damageLab) { l.run(exit.Audit, "run --once --strict", "is damaged") }
+
+// erasesUntilAFinding lets a node begin an erasure that needs the first file.
+func erasesUntilAFinding(l *damageLab) {
+	bucket, err := objstore.Open(l.Context(), "file://"+l.dir+"/raw", objstore.Options{})
+	l.must(err)
+	defer bucket.Close()
+	_, err = forget.Add(l.Context(), bucket, "s", "", forget.Selection{Keys: [][]byte{[]byte("1")}})
+	l.must(err)
+	defer l.start(l.file)()
+	l.until("the headline reports damage", func() bool { return len(l.status().Sinks[0].Findings) > 0 })
+	l.until("the node has withdrawn the time", func() bool { return l.storedTime(hit).IsZero() })
+}
+
+// truncateOldRows leaves the table as a TRUNCATE does after which raw has deleted all earlier records.
+func truncateOldRows(l *damageLab) {
+	genesis := decode[[]chainInfo](l.lab, exit.Done, "raw", "ls", "--topic", hit, "-c", l.file)[0].Genesis
+	l.exec(fmt.Sprintf("CREATE TEMPORARY TABLE later AS SELECT * FROM hit WHERE __kafka_offset >= %d; TRUNCATE hit; INSERT INTO hit SELECT * FROM later", genesis))
+}
+
+func warnsInAnAudit(l *damageLab) {
+	l.run(exit.Done, "audit --values", "has no row that is older than raw")
 }
 
 func plans(l *damageLab) { l.run(exit.Audit, "plan --check", "TRUNCATE") }

@@ -110,6 +110,7 @@ func TestPartialRebuildWithAllowedLossAcceptsTheLostRowsOfAReplica_Slow(t *testi
 		dropTable(l)
 		l.run(exit.Audit, "apply --yes", "--kind old_rows_missing")
 		l.run(exit.Audit, "audit --values")
+		l.run(exit.Audit, "apply --yes", "No step is pending", "accept-gaps -c "+l.file)
 		l.twgd("sink", "rebuild", "s/db", "--partial", "--allow-loss", "-c", l.file)
 		l.hasNoFinding()
 		l.run(exit.Done, "audit --values --strict")

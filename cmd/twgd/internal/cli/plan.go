@@ -57,7 +57,7 @@ func (prog *Program) applyCommand() *cobra.Command {
 		Long: "Shows the plan, asks, reloads the running nodes and runs the steps. Nodes may be running or stopped, here or\n" +
 			"on other machines. If the command is killed, the nodes finish the steps. Ctrl-C cancels them; run it again to continue.\n" +
 			"On a node's machine, run it as the same user as the node.\n\n" +
-			"Exit codes: 0 applied, 1 a step failed, 3 some rows were not rewritten, 4 raw is corrupt, 5 refused.",
+			"Exit codes: 0 applied, 1 a step failed, 3 some rows were not rewritten or repaired, 4 raw is corrupt, 5 refused.",
 		Example: "  twgd apply\n  twgd apply -c twgd.yaml --yes --from 2026-01-31",
 		Args:    usage(cobra.NoArgs),
 	}
@@ -234,7 +234,7 @@ func (c *planning) apply(r *planReport, yes bool) error {
 	if asJSON(c.cmd) {
 		out = c.cmd.ErrOrStderr()
 	}
-	if err := r.write(termtext.NewWriter(out), "", c.showsValues()); err != nil {
+	if err := r.write(withHints(c.cmd, termtext.NewWriter(out)), "", c.showsValues()); err != nil {
 		return err
 	}
 	a := c.rollout(r)
@@ -243,6 +243,9 @@ func (c *planning) apply(r *planReport, yes bool) error {
 		return exit.With(exit.Refused, errors.New("the configuration cannot be applied; nothing was changed"))
 	case len(r.Reload)+len(a.Streams) == 0:
 		r.Applied = true
+		if r.hasDamage() {
+			return exit.With(exit.Audit, errors.New("a table is still damaged"))
+		}
 		return nil
 	case !yes && !confirmed(c.cmd, "Apply?"):
 		return exit.With(exit.Refused, errors.New("nothing was changed; answer yes, or add --yes"))

@@ -5,6 +5,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -51,6 +52,26 @@ func TestRewrittenReplicaIsSoundOrSaidToBeUnchecked_Long(t *testing.T) {
 		t.Errorf("the table that has its first file is in doubt:\n%s", out)
 	}
 	l.run(exit.Audit, "audit --values")
+}
+
+func TestRoleThatOnlyReadsCanWaitPlanAndAudit_Long(t *testing.T) {
+	open := postgresTables(t)
+	for role, options := range map[string]string{"appended": "", "replica": ", keep: latest"} {
+		l := newDamageLab(t, "postgres", open)
+		l.options = options
+		l.load()
+		l.exec(fmt.Sprintf("CREATE ROLE %[1]s LOGIN PASSWORD 'secret'; GRANT SELECT ON ALL TABLES IN SCHEMA public TO %[1]s", role))
+		l.destination.options = regexp.MustCompile(`//[^@]*@`).ReplaceAllString(l.destination.options, "//"+role+":secret@")
+		l.configure()
+		for _, line := range []string{waitLine(hit, l.through), "plan --check", "audit --values --strict"} {
+			if out := l.run(exit.Done, line); strings.Contains(out, "not checked") {
+				t.Errorf("%s prints\n%s", line, out)
+			}
+		}
+		l.run(exit.Failed, "validate --connect", "GRANT")
+		l.exec("TRUNCATE hit")
+		l.run(exit.Audit, waitLine(hit, l.through), "is damaged")
+	}
 }
 
 // postgresTables starts a server, and returns a destination that has its own database for each lab.

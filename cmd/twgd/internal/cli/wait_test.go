@@ -2,6 +2,10 @@ package cli
 
 import (
 	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -69,9 +73,8 @@ func TestWaitDoesNotPassATableThatLacksAFileDuringAnErasure_Slow(t *testing.T) {
 	through := " --timeout 0s --through " + time.Now().UTC().Format(time.RFC3339)
 	_, err := forget.Add(m.Context(), m.raw, "s", "", forget.Selection{Keys: [][]byte{[]byte("nobody")}})
 	m.must(err)
-	m.run(exit.Audit, "wait s/lake --topic a"+through, "looks damaged", "an erasure may be changing it")
+	m.run(exit.Audit, "wait s/lake --topic a"+through, "is damaged")
 	m.run(exit.Done, "wait s/lake --topic b"+through)
-	m.run(exit.Refused, "plan", "is missing or corrupt", "run `twgd run --once`")
 }
 
 func TestWaitPassesAnUninspectedTableOnlyIfThatIsNotPermitted_Slow(t *testing.T) {
@@ -142,6 +145,21 @@ func TestWaitForOneTopicCostsNoMoreAmongTenTimesTheTables_Slow(t *testing.T) {
 			m.run(exit.Done, "wait s/lake --topic t0 --through "+through)
 		})
 	}
+}
+
+func TestRemoteWaitSaysThatAnEarlierReleaseCannotInspect_Slow(t *testing.T) {
+	t.Parallel()
+	l := newDamageLab(t, "delta", deltaTables)
+	l.load()
+	l.start(l.file)
+	l.until("the node listens", func() bool { return l.node.Address() != "" })
+	earlier := http.NewServeMux() // has no route for reviews
+	earlier.Handle("/overview", httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: l.node.Address()}))
+	server := httptest.NewServer(earlier)
+	defer server.Close()
+	line := append(strings.Fields(waitLine(hit, l.through)), "--timeout", "2m", "--url", server.URL)
+	l.wants(exit.Done, []string{"not checked: whether rows or files are missing"}, line...)
+	l.wants(exit.Audit, []string{"could not be counted"}, append(line, "--max-rejects", "0")...)
 }
 
 func TestRemoteWaitDoesNotBelieveATimeFromBeforeARollback_Slow(t *testing.T) {
