@@ -52,8 +52,12 @@ type flinkHeat struct {
 	records int
 	warmUps int     // copies that Flink makes before it is measured
 	lead    float64 // target ratio of twgd's records per CPU-second to Flink's
-	pace    []aim   // for the ratio of their records per second
 	memory  aim     // for twgd
+
+	// baseline is an earlier twgd. If it is set, it takes part, and the middle of the backlog is measured too, which needs
+	// enough records for several commits.
+	baseline string
+	pace     aim // for the ratio of twgd's records per second in that middle to Flink's
 }
 
 // orderTopic is a topic that has been filled with flat orders.
@@ -103,6 +107,19 @@ func (r flinkRace) run(ctx context.Context, heats ...flinkHeat) error {
 	return nil
 }
 
+// racer is one program in a heat, with its results.
+type racer struct {
+	name   string
+	load   func(context.Context, orderTopic) (_ pass, table string, _ error)
+	passes passes
+	tables []string // one for each pass
+}
+
+func (r flinkRace) racerOf(name, program string) *racer {
+	r.bench = r.withProgram(program)
+	return &racer{name: name, load: func(ctx context.Context, t orderTopic) (pass, string, error) { return r.load(ctx, t, false) }}
+}
+
 // runHeat alternates passes of Flink and twgd. The elapsed time of each includes its start. The CPU time does not:
 // for both, that of a load of a few records is subtracted.
 func (r flinkRace) runHeat(ctx context.Context, flink *flinkPeer, h flinkHeat) error {
@@ -116,23 +133,23 @@ func (r flinkRace) runHeat(ctx context.Context, flink *flinkPeer, h flinkHeat) e
 			return errors.Join(err, flink.logTail())
 		}
 	}
-	unprofiled := func(ctx context.Context, t orderTopic) (pass, string, error) { return r.load(ctx, t, false) }
-	var ours, theirs passes
-	for range r.runs {
-		q, err := r.withoutStart(ctx, few, backlog, flink.copy)
-		if err != nil {
-			return errors.Join(err, flink.logTail())
-		}
-		theirs = append(theirs, q)
-		p, err := r.withoutStart(ctx, few, backlog, unprofiled)
-		if err != nil {
-			return fmt.Errorf("twgd: %w", err)
-		}
-		ours = append(ours, p)
+	theirs, ours := &racer{name: flinkName, load: flink.copy}, r.racerOf("twgd", r.twgd)
+	racers := []*racer{theirs, ours}
+	if h.baseline != "" {
+		racers = append(racers, r.racerOf("the baseline", h.baseline))
 	}
-	r.addHeat(h, backlog.bytes, ours, theirs)
-	if r.profile == "" {
-		return nil
+	for run := range r.runs * len(racers) {
+		next := racers[run%len(racers)]
+		if err := r.runPass(ctx, next, few, backlog); err != nil {
+			return errors.Join(fmt.Errorf("%s: %w", next.name, err), flink.logTail())
+		}
+	}
+	r.addHeat(h, backlog.bytes, ours.passes, theirs.passes)
+	if h.baseline != "" {
+		err = r.addMiddles(ctx, h, theirs, ours, racers[2])
+	}
+	if err != nil || r.profile == "" {
+		return err
 	}
 	profiled, _, err := r.load(ctx, backlog, true)
 	r.report.addSteps(ofBacklog, r.workload(h.shape), passes{profiled}, h.records)
@@ -155,25 +172,45 @@ func (r flinkRace) addHeat(h flinkHeat, bytes int, ours, theirs passes) {
 	r.report.add(name+": "+flinkName, "MB/CPU-s", theirs.each(megabytes))
 	r.report.add(name+": twgd", "records/s", ourRates)
 	r.report.add(name+": "+flinkName, "records/s", theirRates)
-	r.report.add(name+": records/s of twgd / of "+flinkName, "ratio", ratios(ourRates, theirRates), h.pace...)
+	r.report.add(name+": records/s of twgd / of "+flinkName, "ratio", ratios(ourRates, theirRates))
 	r.report.add(name+": twgd", "cores", ours.each(func(p pass) float64 { return p.cpu.Seconds() / p.wall.Seconds() }))
 	r.report.add(name+": twgd, peak RSS", "MB", ours.each(peak), h.memory)
 	r.report.add(name+": "+flinkName+", peak RSS", "MB", theirs.each(peak))
 }
 
-// withoutStart measures and checks a load of the backlog, and subtracts the CPU time of a load of a few records.
-func (r flinkRace) withoutStart(ctx context.Context, few, backlog orderTopic, load func(context.Context, orderTopic) (pass, string, error)) (pass, error) {
-	start, _, err := load(ctx, few)
-	if err != nil {
-		return pass{}, err
+// addMiddles adds the rates in the middle of the backlog, which include neither a start nor a last timer.
+func (r flinkRace) addMiddles(ctx context.Context, h flinkHeat, flink, ours, baseline *racer) error {
+	name, rates := r.workload(h.shape)+", middle of the backlog: ", map[*racer][]float64{}
+	for _, program := range []*racer{ours, baseline, flink} {
+		for _, table := range program.tables {
+			rate, err := middleRateOf(ctx, r.catalog, table, h.records)
+			if err != nil {
+				return fmt.Errorf("%s: %w", program.name, err)
+			}
+			rates[program] = append(rates[program], rate)
+		}
+		r.report.add(name+program.name, "records/s", rates[program])
 	}
-	p, table, err := load(ctx, backlog)
+	r.report.add(name+"twgd / "+flinkName, "ratio", ratios(rates[ours], rates[flink]), h.pace)
+	r.report.add(name+"the baseline / "+flinkName, "ratio", ratios(rates[baseline], rates[flink]))
+	return nil
+}
+
+// runPass measures and checks a load of the backlog, and subtracts the CPU time of a load of a few records.
+func (r flinkRace) runPass(ctx context.Context, program *racer, few, backlog orderTopic) error {
+	start, _, err := program.load(ctx, few)
 	if err != nil {
-		return pass{}, err
+		return err
+	}
+	p, table, err := program.load(ctx, backlog)
+	if err != nil {
+		return err
 	}
 	r.say("%s: %.1f CPU-s, of which %.1f for the start, in %.1f s", table, p.cpu.Seconds(), start.cpu.Seconds(), p.wall.Seconds())
 	p.cpu -= start.cpu
-	return p, r.check(table, backlog.want)
+	program.passes = append(program.passes, p)
+	program.tables = append(program.tables, table)
+	return r.check(table, backlog.want)
 }
 
 // load measures twgd from the start of its process until a new table has all rows.

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strconv"
 	"time"
 
 	"github.com/stream-arrow/twgd/test/servers"
@@ -81,33 +80,47 @@ func (b *bench) againstParquet(ctx context.Context, format string, table flow) (
 	return rates, nil
 }
 
-// checkIceberg compares the row count of the table's current snapshot.
-func checkIceberg(ctx context.Context, catalog, table string, want int) error {
+// icebergMetadata is what the bench reads of a table's metadata.
+type icebergMetadata struct {
+	Current   int64 `json:"current-snapshot-id"`
+	Snapshots []icebergSnapshot
+}
+
+type icebergSnapshot struct {
+	ID      int64 `json:"snapshot-id"`
+	Millis  int64 `json:"timestamp-ms"`
+	Summary struct {
+		Rows int `json:"total-records,string"`
+	}
+}
+
+func loadIceberg(ctx context.Context, catalog, table string) (icebergMetadata, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, catalog+"/v1/namespaces/bench/tables/"+table, nil)
 	if err != nil {
-		return err
+		return icebergMetadata{}, err
 	}
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
-		return err
+		return icebergMetadata{}, err
 	}
 	defer response.Body.Close()
-	var loaded struct {
-		Metadata struct {
-			Current   int64 `json:"current-snapshot-id"`
-			Snapshots []struct {
-				ID      int64 `json:"snapshot-id"`
-				Summary map[string]string
-			}
-		}
-	}
+	var loaded struct{ Metadata icebergMetadata }
 	if err := json.NewDecoder(response.Body).Decode(&loaded); err != nil {
-		return fmt.Errorf("load the table: %s: %w", response.Status, err)
+		return icebergMetadata{}, fmt.Errorf("load the table: %s: %w", response.Status, err)
+	}
+	return loaded.Metadata, nil
+}
+
+// checkIceberg compares the row count of the table's current snapshot.
+func checkIceberg(ctx context.Context, catalog, table string, want int) error {
+	loaded, err := loadIceberg(ctx, catalog, table)
+	if err != nil {
+		return err
 	}
 	rows := 0
-	for _, s := range loaded.Metadata.Snapshots {
-		if s.ID == loaded.Metadata.Current {
-			rows, _ = strconv.Atoi(s.Summary["total-records"])
+	for _, s := range loaded.Snapshots {
+		if s.ID == loaded.Current {
+			rows = s.Summary.Rows
 		}
 	}
 	return wantRows(rows, want)
