@@ -31,7 +31,8 @@ type stage struct {
 var stages = []stage{
 	{step{"decode values", []string{"pipeline/lane.(*decoder).sift"}}, true},
 	{step{"record ids", []string{"pipeline/lane.(*Offered).rowsIn"}}, true},
-	{step{"encode Parquet", []string{"sinks/internal/parquetfile.(*Layout).encode", "sinks/internal/parquetfile.(*chunkWriter).encodePage"}}, true},
+	// Workers share the columns of a row group, but a file has one row group in progress, and its lane waits for that.
+	{step{"encode Parquet", []string{"sinks/internal/parquetfile.(*Layout).encode", "sinks/internal/parquetfile.(*chunkWriter).encodePage"}}, false},
 	{step{"garbage collection and scheduling", []string{"runtime.gcBgMarkWorker", "runtime.mcall"}}, true},
 	{step{"fetch from Kafka", []string{"github.com/twmb/franz-go/pkg/kgo."}}, false},
 	{step{"unpack Kafka's batches", []string{"sources/kafka."}}, false},

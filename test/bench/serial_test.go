@@ -19,10 +19,11 @@ func TestSerialSharesLeaveOutConcurrentStages(t *testing.T) {
 	}
 	const add = "pipeline/lane.(*Lane).addRows"
 	got := serialShares(&profile.Profile{Sample: []*profile.Sample{
-		sample(50, "sinks/internal/parquetfile.(*Layout).encode", add),
+		sample(40, "pipeline/lane.(*decoder).sift", "pipeline/lane.(*Lane).Run"),
+		sample(10, "sinks/internal/parquetfile.(*Layout).encode", add),
 		sample(20, "sinks/internal/parquetfile.(*Writer).Add", add),
 		sample(30, "unknown.work")}})
-	if want := map[string]float64{"add rows and write files": 20, "all other work": 30}; !maps.Equal(got, want) {
+	if want := map[string]float64{"encode Parquet": 10, "add rows and write files": 20, "all other work": 30}; !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
