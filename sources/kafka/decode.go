@@ -30,6 +30,8 @@ type chunk struct {
 	gapEnd  int64
 	dropped bool // the partition was revoked or rewound: discard the chunk
 
+	reserved int64 // its part of Source.reserved, while a piece is being decoded
+
 	passed  int64 // timestamp of the last batch that was begun; 0 before the first one
 	removed hole  // the first hole in the batches that were begun
 }

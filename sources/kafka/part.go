@@ -67,7 +67,8 @@ type part struct {
 	end       int64  // end of the log; -1 until known
 	stall     stall
 	replica   replica
-	nextJudge time.Time // before which no hole is checked for missed tombstones; only the decoder uses it
+	nextJudge time.Time // before which no hole is checked for missed tombstones; only its decoder uses it
+	decoding  bool      // a decoder has one of its chunks, so that no other may take one
 }
 
 type state uint8

@@ -13,7 +13,7 @@
 //	evict    removes the members of nodes that have failed
 //	tend     one per partition: finds the first offset, and compares the log with what was read
 //	fetcher  one per broker: keeps one request in flight, and its results compressed
-//	decode   decodes batches, a few ahead of the receiver
+//	decode   one per four cores: decodes batches, a few ahead of the receiver; a partition has one at a time
 //
 // They share the state under Source.mu. None of them holds it while it waits.
 package kafka
@@ -22,6 +22,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"sync"
 	"time"
 
@@ -96,7 +97,7 @@ type Source struct {
 	paused  bool
 	closed  bool
 
-	reserved  int64 // for the piece that is being decoded
+	reserved  int64 // for the pieces that are being decoded
 	receiving bool  // the last call of Next has found nothing to return
 }
 
@@ -152,7 +153,9 @@ func (s *Source) Open(ctx context.Context, gate sources.Gate) error {
 	s.gate, s.guard = gate, ctx
 	s.wire.connector.UseNetworkOf(ctx)
 	s.spawn(s.watch)
-	s.spawn(s.decode)
+	for range s.o.decoders(runtime.GOMAXPROCS(0)) {
+		s.spawn(s.decode)
+	}
 	s.spawn(s.begin)
 	if s.o.Alone && s.o.Group != "" {
 		s.spawn(s.watchAlone)
