@@ -169,14 +169,31 @@ type snappyCodec struct{}
 
 func (snappyCodec) Name() string { return "snappy" }
 
+// snappyPiece is how many bytes are compressed in one call. The encoder is assembly, which the runtime cannot interrupt,
+// so all cores would wait for a whole block whenever the garbage collector stops the world.
+const snappyPiece = 512 << 10
+
+// Compress writes one snappy block, which is its length followed by elements. Elements refer to earlier bytes by their
+// distance, so those of consecutive pieces can be joined.
 func (snappyCodec) Compress(dst, src []byte) ([]byte, error) {
 	most := snappy.MaxEncodedLen(len(src))
 	if most < 0 {
 		return nil, ErrTooLarge
 	}
-	dst = slices.Grow(dst, most+4)
-	out := s2.EncodeSnappy(dst[len(dst):len(dst)+most], src) // snappy.Encode takes over four times as long, for 7 % less
-	return binary.BigEndian.AppendUint32(dst[:len(dst)+len(out)], crc32.ChecksumIEEE(src)), nil
+	dst = binary.AppendUvarint(slices.Grow(dst, most+4), uint64(len(src)))
+	for piece := range slices.Chunk(src, snappyPiece) {
+		dst = appendSnappyElements(dst, piece)
+	}
+	return binary.BigEndian.AppendUint32(dst, crc32.ChecksumIEEE(src)), nil
+}
+
+// appendSnappyElements appends the snappy block of a piece without its length.
+func appendSnappyElements(dst, piece []byte) []byte {
+	most := s2.MaxEncodedLen(len(piece))
+	dst = slices.Grow(dst, most)
+	block := s2.EncodeSnappy(dst[len(dst):len(dst)+most], piece) // snappy.Encode takes over four times as long, for 7 % less
+	_, lengthSize := binary.Uvarint(block)
+	return append(dst, block[lengthSize:]...)
 }
 
 // snappyRatio is above the best ratio of snappy, which is 64 bytes to 3.
