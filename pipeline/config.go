@@ -28,7 +28,7 @@ type Config struct {
 	Raw          RawConfig               `yaml:"raw" reach:"none" required:"configure the raw store, which holds records before offsets are committed" doc:"Durable store that receives every record first. A stream with one sink may have state instead."`
 	State        StateConfig             `yaml:"state" reach:"none" replaces:"raw" doc:"Alternative to raw, for a Kafka or Pulsar source and exactly one sink. Offsets are committed when that sink has the rows."`
 	Ack          string                  `yaml:"ack" reach:"none" default:"batch" enum:"batch|record" doc:"batch gathers records before it stores and acknowledges them; record does both as soon as they arrive, at the cost of more writes."`
-	Budget       config.Size             `yaml:"budget" reach:"none" pernode:"true" reload:"live" default:"64MiB" min:"1MiB" doc:"Maximum bytes in flight between the source and raw, across all partitions. Read-ahead uses up to a quarter."`
+	Budget       config.Size             `yaml:"budget" reach:"none" pernode:"true" reload:"live" default:"64MiB" min:"1MiB" doc:"Maximum bytes in flight between the source and raw, across all partitions. Read-ahead uses up to a quarter. If unset, it grows on a node with a memory limit and more than four cores."`
 	Contract     ContractConfig          `yaml:"contract" reach:"new_records" doc:"Guarantees made by the producers."`
 	Dedup        DedupConfig             `yaml:"dedup" reach:"new_records" doc:"Deduplication by content. Requires cluster.size of at least 1."`
 	Decode       schema.Config           `yaml:"decode" doc:"Decoding of values, for typed sinks and for commands that show or search them."`
@@ -45,6 +45,8 @@ type Config struct {
 
 	configured []string  // the ids of all streams of its file; nil if it is not from one
 	kinds      kindTypes // empty if it is not from a file
+
+	budgetUnset bool // the file leaves budget to its default, so that it may grow
 }
 
 // SourceConfig is one of the kinds of sources.
@@ -94,7 +96,7 @@ type SinkConfig struct {
 	Name      string          `yaml:"id" reach:"planned" auto:"name" pattern:"^[a-z0-9_-]{1,100}$" form:"up to 100 of a-z, 0-9, _ and -" example:"#db" doc:"Identity under which the sink's progress is stored. Another id is another sink, filled from the start of raw."`
 	From      string          `yaml:"from" reach:"planned" default:"" example:"#clean" doc:"The table whose rows the sink gets. If empty, it gets the stream's records."`
 	Deadline  config.Duration `yaml:"deadline" reach:"none" pernode:"true" reload:"live" auto:"60s, or five times roll.age for files and lake tables" min:"1s" max:"7d" example:"#5m" doc:"How long rows stay in memory for an unavailable sink; afterwards they are read from raw. In a cluster, older rows are recovered by all nodes."`
-	Queue     config.Size     `yaml:"queue" reach:"none" pernode:"true" reload:"live" default:"64MiB" min:"1MiB" doc:"Memory for queued rows, open files and row groups. Overflow is read from raw later."`
+	Queue     config.Size     `yaml:"queue" reach:"none" pernode:"true" reload:"live" default:"64MiB" min:"1MiB" doc:"Memory for queued rows, open files and row groups. Overflow is read from raw later. If unset, it grows like budget."`
 	MaxRecord config.Size     `yaml:"max_record" reach:"new_records" default:"64MiB" min:"1B" doc:"Larger records are rejected for this sink; raw stores them in full."`
 	Durable   bool            `yaml:"durable" reach:"none" default:"true" doc:"If false, commits do not wait until the destination has made them durable. Requires raw, which refills what a crash loses."`
 
@@ -103,7 +105,8 @@ type SinkConfig struct {
 
 	config.Choice[sinks.Config] `choice:"sink"`
 
-	relaxed bool // durable is false in the file; the zero SinkConfig is durable
+	relaxed    bool // durable is false in the file; the zero SinkConfig is durable
+	queueUnset bool // the file leaves queue to its default, so that it may grow
 }
 
 // QuarantineConfig configures the view of rejected records. It may leave some out, and never blocks
@@ -185,10 +188,12 @@ func (s *Config) Complete(d *config.File, path, dataDir string) {
 	if !d.Given(path + ".raw.compression") {
 		s.Raw.Compression = s.Raw.defaultCompression()
 	}
+	s.budgetUnset = !d.Given(path + ".budget")
 	s.completeQuarantine(d, path, dataDir)
 	for j := range s.Sinks {
 		k, at := &s.Sinks[j], fmt.Sprintf("%s.sinks[%d].", path, j)
 		k.relaxed = !k.Durable && d.Given(at+"durable")
+		k.queueUnset = !d.Given(at + "queue")
 		if c := ability.OfOptions(k.Options).Completer; c != nil {
 			c.Complete(sinks.StreamInfo{Name: s.Name, Decodes: s.Decode.Value.Given(), Derived: s.TableOf(k) != "", Volatile: s.traitsOf(k).Volatile, Absent: record.AllParts &^ s.Parts()}, func(key string) bool { return d.Given(at + k.Kind + "." + key) })
 		}

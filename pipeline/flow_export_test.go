@@ -14,3 +14,10 @@ func Regulated(ctx context.Context, in *Intake, control *FlowControl) (*Stream, 
 	go s.regulate(ctx, s.open)
 	return s, func() *FlowStatus { return s.flowStatus(s.open) }
 }
+
+// UnsetBudget makes the budget of a stream count as a default.
+func (s *Stream) UnsetBudget() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.budgetUnset = true
+}

@@ -1,6 +1,9 @@
 package pipeline_test
 
 import (
+	"context"
+	"runtime"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -99,4 +102,41 @@ func TestMergeShowsTheMostThrottledNode(t *testing.T) {
 	if got.Flow != throttled || got.Verdict.Text != "reading is throttled to stay within the memory limit" {
 		t.Errorf("%+v, verdict %+v", got.Flow, got.Verdict)
 	}
+}
+
+func TestOnlyAnUnsetBudgetGrows(t *testing.T) {
+	withFlowControl(t, 0, time.Millisecond, func(r *regulated) {
+		r.owner.SetScale(4)
+		r.after(time.Minute, "normal", "source", 1024)
+		r.owner.UnsetBudget()
+		r.owner.SetScale(4)
+		r.after(0, "normal", "source", 4096)
+		r.owner.SetShare(0.5)
+		r.after(0, "normal", "source", 2048)
+	})
+}
+
+func TestStatusAdvisesAMemoryLimitIfTheDefaultBudgetHoldsALargeNodeBack(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(16))
+	withFlowControl(t, 0, time.Millisecond, func(r *regulated) {
+		advises := func(want bool) {
+			r.Helper()
+			if got := r.flow(); got.Bottleneck != "raw" || strings.Contains(got.Advice, "node.memory_limit") != want {
+				r.Errorf("%+v, want advice: %t", got, want)
+			}
+		}
+		r.raw.Before(func(context.Context, []*record.Batch) error { time.Sleep(time.Second); return nil })
+		epoch := r.assign(orders)
+		for first := int64(0); first < 200_000; first += 2000 {
+			r.src.Poll(orders, epoch, first, first+2000)
+			time.Sleep(200 * time.Millisecond)
+		}
+		advises(false) // the budget is set
+		r.owner.UnsetBudget()
+		advises(true)
+		r.owner.SetScale(4)
+		advises(false)
+		r.raw.Before(nil)
+		time.Sleep(time.Minute)
+	})
 }

@@ -57,6 +57,8 @@ type IntakeOptions struct {
 	Fenced func(record.Partition)
 
 	beforeGap func(context.Context, record.Partition, record.Span) error // see intake.Options
+
+	flushIsLimit bool // segments do not grow with the budget
 }
 
 // Flush limits an open segment, which is stored when it reaches the first of them. 0 means no limit
@@ -124,7 +126,7 @@ type Intake struct {
 // NewIntake does no I/O.
 func NewIntake(opt IntakeOptions) *Intake {
 	return &Intake{opt, intake.New(intake.Options{
-		Stream: opt.Stream, Source: opt.Source, Raw: opt.Raw, Lanes: opt.Lanes, Flush: intake.Flush(opt.Flush), Budget: opt.Budget,
+		Stream: opt.Stream, Source: opt.Source, Raw: opt.Raw, Lanes: opt.Lanes, Flush: intake.Flush(opt.Flush), Budget: opt.Budget, FlushIsLimit: opt.flushIsLimit,
 		Commit: opt.Commit, Release: opt.Release, Grace: opt.Grace, Writers: opt.Writers, Together: opt.Together, Shared: opt.Shared, Prompt: opt.Prompt,
 		Duplicates: (*intake.DuplicateCheck)(opt.Duplicates), Schemas: opt.Schemas, Gate: opt.Gate, Started: opt.Started, HandOver: opt.HandOver, Fenced: opt.Fenced,
 		BeforeGap: opt.beforeGap, Metrics: opt.Metrics.ofLoop(), Traces: opt.Traces, Log: opt.Log,

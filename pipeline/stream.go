@@ -95,11 +95,13 @@ type Stream struct {
 	lags     lags
 
 	finalAges []time.Duration // with Options.Once: the longest roll age of each lane; nil until raw has everything
+
+	budgetUnset bool // as last tuned; guarded by mu
 }
 
 // New does no I/O.
 func New(cfg *Config, opt Options) *Stream {
-	s := &Stream{cfg: cfg, opt: opt, created: time.Now(), log: cfg.logger(opt.Log), budget: int64(cfg.Budget), sinks: cfg.Sinks, scale: 1}
+	s := &Stream{cfg: cfg, opt: opt, created: time.Now(), log: cfg.logger(opt.Log), budget: int64(cfg.Budget), budgetUnset: cfg.budgetUnset, sinks: cfg.Sinks, scale: 1}
 	s.applyShare()
 	return s
 }

@@ -5,12 +5,15 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"runtime"
+	"slices"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/process/flow"
 	"github.com/stream-arrow/twgd/internal/process/retry"
 	"github.com/stream-arrow/twgd/pipeline/internal/intake"
+	"github.com/stream-arrow/twgd/pipeline/lane"
 )
 
 // FlowControl connects a stream to the flow control of its node.
@@ -106,8 +109,8 @@ func (s *Stream) flowNow() flowState {
 }
 
 // SetScale scales the stream's budget and sink queues to fit the node's memory limit. The scale is
-// above 0 and at most 1. It may be called at any time, but row groups and the quarantine keep the size
-// that they were opened with.
+// above 0. Above 1, it applies only to the sizes that the configuration file leaves unset. It may be called
+// at any time, but row groups and the quarantine keep the size that they were opened with.
 func (s *Stream) SetScale(scale float64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -122,20 +125,27 @@ func (s *Stream) scaled(size config.Size) int64 {
 	return flow.Scaled(int64(size), s.scale)
 }
 
+// queueOf returns the queue of a sink, scaled for the node.
+func (s *Stream) queueOf(c *SinkConfig) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return flow.Sized(int64(c.Queue), c.queueUnset, s.scale)
+}
+
 // allowedBudget returns the budget after all reductions. The caller holds mu.
 func (s *Stream) allowedBudget() int64 {
 	share := cmp.Or(s.share, 1)
 	if s.opt.Flow != nil {
 		share *= s.flow.machine.BudgetShare(&s.opt.Flow.Settings)
 	}
-	return int64(float64(flow.Scaled(s.budget, s.scale)) * share)
+	return int64(float64(flow.Sized(s.budget, s.budgetUnset, s.scale)) * share)
 }
 
 // limitLanes gives the lanes of an open stream their current limits. The caller holds mu.
 func (s *Stream) limitLanes() {
 	for i, l := range s.open.lanes {
 		limits := s.sinks[i].limits()
-		limits.Queue = flow.Scaled(limits.Queue, s.scale*s.flow.machine.QueueShare())
+		limits.Queue = flow.Scaled(flow.Sized(limits.Queue, s.sinks[i].queueUnset, s.scale), s.flow.machine.QueueShare())
 		if s.finalAges != nil {
 			limits.Roll.Age = min(limits.Roll.Age, s.finalAges[i])
 		}
@@ -175,6 +185,7 @@ func (s *Stream) Tune(to *Config) bool {
 		return false
 	}
 	s.budget, s.sinks = int64(to.Budget), to.Sinks
+	s.budgetUnset = to.budgetUnset
 	s.flushAge.Store(int64(to.flush().Age))
 	s.open.intake.loop.SetFlush(intake.Flush(to.flush()), s.budget)
 	s.applyShare()
@@ -189,6 +200,7 @@ type FlowStatus struct {
 	Sink       string  `json:"sink,omitempty"`   // the sink that is the bottleneck
 	Pressure   float64 `json:"pressure"`         // of the intake, from 0 to 1
 	Stuck      bool    `json:"stuck,omitempty"`
+	Advice     string  `json:"advice,omitempty"` // set if a default size keeps the stream from using the node's cores
 }
 
 // flowStatus returns nil if the stream has no flow control.
@@ -211,7 +223,27 @@ func (s *Stream) flowStatus(o *openStream) *FlowStatus {
 	if st.Bottleneck == flow.Sink {
 		st.Sink = sink
 	}
+	if key := s.limitingDefault(o, st, f.machine); key != "" {
+		st.Advice = fmt.Sprintf("the default %[1]s is too small for this node's cores; set or raise node.memory_limit so that it can grow, or set %[1]s", key)
+	}
 	return st
+}
+
+// limitingDefault returns the key of an unset size that holds the stream back, and that has not grown as the node's cores
+// would need. It returns "" during an outage, in which more memory would not help.
+func (s *Stream) limitingDefault(o *openStream, st *FlowStatus, m flow.Machine) string {
+	slow := slices.IndexFunc(o.lanes, func(l *lane.Lane) bool { return l.Name() == st.Sink && l.Status().Reason == "" })
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.scale >= flow.WantedGrowth(runtime.GOMAXPROCS(0)) || s.scale < 1:
+		return ""
+	case st.Bottleneck == flow.Raw && s.budgetUnset && !m.Active && !m.RawSilent:
+		return "budget"
+	case slow >= 0 && s.sinks[slow].queueUnset:
+		return "queue"
+	}
+	return ""
 }
 
 // slowestSink returns the sink that is furthest behind, or "" if all keep up. A sink whose rows are

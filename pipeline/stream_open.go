@@ -228,7 +228,7 @@ func (s *Stream) tryOpen(ctx context.Context) (_ *openStream, err error) {
 	records := s.openAdoption(o, exclusive)
 	o.intake = NewIntake(IntakeOptions{
 		Stream: s.cfg.Name, Source: o.source, Raw: records, Lanes: o.lanes, Duplicates: o.dedup.check(o.rejects), Schemas: o.schemas,
-		Flush: s.cfg.flush(), Shared: o.shared, Together: !exclusive && o.relay == nil, HandOver: o.handOver(), Fenced: o.owners.Fenced, Started: s.started(o), Gate: o.gate(), Prompt: s.cfg.perRecord(),
+		Flush: s.cfg.flush(), flushIsLimit: true, Shared: o.shared, Together: !exclusive && o.relay == nil, HandOver: o.handOver(), Fenced: o.owners.Fenced, Started: s.started(o), Gate: o.gate(), Prompt: s.cfg.perRecord(),
 		Budget: int64(s.cfg.Budget), Grace: max(s.opt.Grace-flushTime, s.opt.Grace/2), Metrics: s.opt.Metrics, Traces: s.opt.Traces, Log: s.log,
 		beforeGap: o.beforeGap,
 	})

@@ -59,7 +59,7 @@ func streamID(bucket objstore.Bucket, stream string) func(context.Context) (reco
 // openLane makes a sink and its lane. It does not connect, so a sink that is down delays nothing
 // else.
 func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) error {
-	use := sinks.Deps{SpoolDir: s.opt.SpoolDir, Queue: s.scaled(c.Queue), Log: s.log, NotDurable: c.relaxed, Resumes: s.resumes(o, c.Name),
+	use := sinks.Deps{SpoolDir: s.opt.SpoolDir, Queue: s.queueOf(c), Log: s.log, NotDurable: c.relaxed, Resumes: s.resumes(o, c.Name),
 		Notes: sinknotes.Notes{Bucket: o.bucket, Raw: o.raw, Stream: s.cfg.Name, Sink: c.Name}, Noted: sinknotes.Noted(o.raw, c.Name), First: sinknotes.First(o.raw)}
 	if o.shared && s.opt.Peers != nil {
 		use.Client, use.Peers = s.opt.client(), s.opt.Peers
@@ -98,7 +98,7 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 	}
 	options := lane.Options{
 		Stream: s.cfg.Name, Name: c.Name, Sink: sink, Raw: o.records(), Ranges: ranges, Roll: c.Options.CommitAt(),
-		Deadline: time.Duration(c.Deadline), Shared: shared, WriteOnly: traits.WriteOnly, Ordered: traits.Ordered, Queue: s.scaled(c.Queue), MaxRecord: int64(c.MaxRecord),
+		Deadline: time.Duration(c.Deadline), Shared: shared, WriteOnly: traits.WriteOnly, Ordered: traits.Ordered, Queue: s.queueOf(c), MaxRecord: int64(c.MaxRecord),
 		Report:       func(ctx context.Context, list []sinks.Reject) error { return o.rejects.Report(ctx, c.Name, list) },
 		Accepts:      s.cfg.acceptRejects(o.bucket, c, sink),
 		Admit:        s.cfg.admits(o.bucket, c.Name, sink),

@@ -69,7 +69,8 @@ function flow(s) {
 function bottleneck({flow: f, behind_records}) {
   if (!f || f.bottleneck === "source" && !behind_records && !f.reason) return [];
   const stage = f.sink ? `sink ${f.sink}` : f.bottleneck, state = f.reason ? `${f.state} (${f.reason})` : f.state;
-  return [element("p", `Bottleneck: ${stage} · flow control: ${state} · ingest pressure: ${Math.round(100 * f.pressure)}%`, f.reason ? "warn" : "note")];
+  return [element("p", `Bottleneck: ${stage} · flow control: ${state} · ingest pressure: ${Math.round(100 * f.pressure)}%`, f.reason ? "warn" : "note"),
+    ...f.advice ? [element("p", `Advice: ${f.advice}`, "note")] : []];
 }
 
 function lagLevel(p) {

@@ -138,3 +138,34 @@ func TestPlan(t *testing.T) {
 		}
 	}
 }
+
+func TestUnsetSizesGrowWithTheCoresIntoSpareMemory(t *testing.T) {
+	on := func(cores int, change func(*Demand)) Demand {
+		d := defaults(1, 1)
+		d.Cores, d.UnsetBudgets, d.UnsetQueues = cores, d.Budgets, d.Queues
+		change(&d)
+		return d
+	}
+	unchanged := func(*Demand) {}
+	for name, c := range map[string]struct {
+		Plan
+		unsetMiB int64
+	}{
+		"no limit":          {on(16, unchanged).Fit(0), 64},
+		"two cores":         {on(2, unchanged).Fit(8192 * mib), 64},
+		"eight cores":       {on(8, unchanged).Fit(8192 * mib), 128},
+		"sixteen cores":     {on(16, unchanged).Fit(2048 * mib), 256},
+		"little is spare":   {on(16, unchanged).Fit(1024 * mib), 135},
+		"nothing is spare":  {on(16, unchanged).Fit(400 * mib), 50},
+		"a large set size":  {on(16, func(d *Demand) { d.Queues, d.UnsetQueues = 700*mib, 0 }).Fit(2048 * mib), 109},
+		"a reader of files": {on(16, func(d *Demand) { d.ReadsFiles = true }).Fit(2048 * mib), 64},
+	} {
+		scale := c.Scale * c.Growth
+		if got := Sized(64*mib, true, scale) / mib; got != c.unsetMiB {
+			t.Errorf("%s: an unset size becomes %d MiB, want %d", name, got, c.unsetMiB)
+		}
+		if got := Sized(64*mib, false, scale); got != Scaled(64*mib, c.Scale) {
+			t.Errorf("%s: a set size becomes %d MiB", name, got/mib)
+		}
+	}
+}

@@ -414,11 +414,20 @@ func (c *ingest) resize(budget int64) {
 	}
 	was := c.budget.Cap
 	c.budget.Cap, c.opt.Budget = budget, budget
-	c.opt.Flush = c.configured.Flush.scaled(budget, c.configured.Budget)
+	c.scaleFlush()
 	for _, p := range c.parts {
 		c.plan(p)
 	}
 	c.opt.Log.Debug("byte budget changed", "from", was, "to", budget)
+}
+
+// scaleFlush sets the size of segments for the current budget.
+func (c *ingest) scaleFlush() {
+	budget := c.budget.Cap
+	if c.opt.FlushIsLimit {
+		budget = min(budget, c.configured.Budget)
+	}
+	c.opt.Flush = c.configured.Flush.scaled(budget, c.configured.Budget)
 }
 
 // scaled returns the size limits for budget, if f are those for whole. A limit of 0 stays 0, and

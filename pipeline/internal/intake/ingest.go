@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -336,10 +337,10 @@ func (c *ingest) plan(p *partition) {
 	}
 }
 
-// flushAhead stores all open segments in one object once they hold a quarter of the budget. Reading
+// flushAhead stores all open segments in one object once they hold objectShare of the budget. Reading
 // continues with the rest of the budget during the upload and the ownership check.
 func (c *ingest) flushAhead() {
-	enough := c.budget.Cap / 4
+	enough := objectShare(c.budget.Cap, c.configured.Budget)
 	if !c.opt.Together || c.budget.InFlight() < enough {
 		return
 	}
@@ -361,6 +362,13 @@ func (c *ingest) flushAhead() {
 		p.ahead = true
 		c.plan(p)
 	}
+}
+
+// objectShare returns a quarter of the budget, or less if the budget has grown beyond the configured one. Objects and
+// their number then grow alike: larger objects alone would each hold their part of the budget for longer.
+func objectShare(budget, configured int64) int64 {
+	growth := max(1, float64(budget)/float64(max(configured, 1)))
+	return int64(float64(budget) / 4 / math.Sqrt(growth))
 }
 
 // flushLargestWhenTight stores the largest open segment early if 70 % of the budget is taken or

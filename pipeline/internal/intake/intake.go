@@ -62,6 +62,9 @@ type Options struct {
 	Metrics *Metrics
 	Traces  *tracing.Tracer
 	Log     *slog.Logger
+
+	// FlushIsLimit means that segments shrink with the budget, but do not grow beyond Flush.
+	FlushIsLimit bool
 }
 
 func (o *Options) setDefaults() {

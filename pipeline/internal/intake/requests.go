@@ -27,7 +27,7 @@ func (s *Intake) SetFlush(f Flush, budget int64) {
 	select {
 	case s.ask <- func(c *ingest) {
 		c.configured.Flush, c.configured.Budget = f, budget
-		c.opt.Flush = f.scaled(c.budget.Cap, budget)
+		c.scaleFlush()
 		for _, p := range c.parts {
 			c.plan(p)
 		}

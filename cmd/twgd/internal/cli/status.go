@@ -373,4 +373,7 @@ func writeFlow(to io.Writer, f *pipeline.FlowStatus, behind pipeline.Count) {
 		stage = "none"
 	}
 	fmt.Fprintf(to, "  bottleneck: %s; flow control: %s%s; ingest pressure: %.0f%%\n", stage, f.State, because(f.Reason), 100*f.Pressure)
+	if f.Advice != "" {
+		fmt.Fprintf(to, "  advice: %s\n", f.Advice)
+	}
 }

@@ -28,7 +28,7 @@ func (n *Node) planMemory(cfg *nodeconfig.Config) {
 	if was := n.plan.Swap(&plan); plan.Warning() != "" && (was == nil || *was != plan) {
 		n.log.Warn("configured sizes do not fit the memory limit", "reason", plan.Warning())
 	}
-	n.streams.setScale(plan.Scale)
+	n.streams.setScale(plan.Scale * plan.Growth)
 	if !n.options.Embedded {
 		readmem.SetProcess(plan.Limit, plan.Spare())
 	}

@@ -79,7 +79,7 @@ func (n *Node) memoryStatus() *MemoryStatus {
 	if plan == nil || plan.Limit == 0 || n.options.Embedded {
 		return nil
 	}
-	return &MemoryStatus{n.memory.used.Load(), plan.Limit, plan.Scale}
+	return &MemoryStatus{n.memory.used.Load(), plan.Limit, plan.Scale, plan.Growth}
 }
 
 func (m *memoryMeter) register(r prometheus.Registerer) {

@@ -40,12 +40,17 @@ type MemoryStatus struct {
 	Used  int64   `json:"used_bytes"`
 	Limit int64   `json:"limit_bytes"`
 	Scale float64 `json:"scale"` // applied to budgets and queues
+
+	Growth float64 `json:"growth"` // applied to those that are unset
 }
 
 func (m *MemoryStatus) String() string {
 	text := fmt.Sprintf("memory: %d of %d MiB", m.Used>>20, m.Limit>>20)
 	if m.Scale < 1 {
 		text += fmt.Sprintf("; budgets and queues are scaled to %.1f%%", 100*m.Scale)
+	}
+	if m.Growth > 1 {
+		text += fmt.Sprintf("; unset budgets and queues have grown to %.0f%%", 100*m.Growth)
 	}
 	return text
 }

@@ -230,5 +230,5 @@ func (n *Node) keeps(name string, to *nodeconfig.Config, changes []Change) bool 
 		}
 		tuned = true
 	}
-	return !tuned || n.streams.tune(c)
+	return n.streams.tune(c) || !tuned // setting a size to its default value is no change, but ends its growth
 }

@@ -46,7 +46,7 @@ type Node struct {
 	HTTPTLS       HTTPTLS         `yaml:"http_tls" doc:"TLS for node.http. Certificates are reloaded without a restart."`
 	HTTPPassword  config.Secret   `yaml:"http_password" default:"" secret:"true" empty:"refused" example:"#${file:/etc/twgd/http_password}" doc:"Password for HTTP basic authentication, with any user name. Without it, /live and /ready respond but omit details."`
 	HTTPHosts     []string        `yaml:"http_hosts" pattern:"^[A-Za-z0-9_-]+(\\.[A-Za-z0-9_-]+)*$" form:"a host name without a port" example:"#[localhost]" doc:"Host names under which node.http may be requested, besides IP addresses. This keeps web pages from reading it through a browser. If empty, any name is accepted."`
-	MemoryLimit   config.Size     `yaml:"memory_limit" default:"0B" example:"#512MiB" doc:"Memory of the process; budgets and queues are scaled down to fit. The cgroup's limit or GOMEMLIMIT applies if it is lower, or if this is 0B."`
+	MemoryLimit   config.Size     `yaml:"memory_limit" default:"0B" example:"#512MiB" doc:"Memory of the process; budgets and queues are scaled down to fit, and unset ones grow with the cores. The cgroup's limit or GOMEMLIMIT applies if it is lower, or if this is 0B."`
 	Flow          Flow            `yaml:"flow" doc:"Thresholds of flow control."`
 	ShutdownGrace config.Duration `yaml:"shutdown_grace" default:"25s" min:"1s" max:"1h" doc:"Graceful shutdown timeout."`
 	Reload        string          `yaml:"reload" auto:"the environment variable TWGD_RELOAD, or manual" enum:"manual|auto" example:"#auto" doc:"auto applies changed configuration, secret and lookup files once they are stable and valid. manual waits for twgd reload or SIGHUP."`
