@@ -126,14 +126,19 @@ func (r *backlog) startCluster(ctx context.Context, size int) ([]place, error) {
 		}
 		r.nodes = append(r.nodes, n)
 	}
-	for _, n := range r.nodes {
-		for m, _ := n.metrics(); m["twg_cluster_voters"] != float64(size); m, _ = n.metrics() {
+	return places, awaitVoters(ctx, r.nodes)
+}
+
+// awaitVoters waits until all nodes of a cluster are voters.
+func awaitVoters(ctx context.Context, nodes []*node) error {
+	for _, n := range nodes {
+		for m, _ := n.metrics(); m["twg_cluster_voters"] != float64(len(nodes)); m, _ = n.metrics() {
 			if err := n.sleep(ctx, 250*time.Millisecond); err != nil {
-				return nil, errors.Join(err, n.logTail())
+				return errors.Join(err, n.logTail())
 			}
 		}
 	}
-	return places, nil
+	return nil
 }
 
 // addStream reloads each node with the stream, so partitions move while the backlog is read.
@@ -145,17 +150,27 @@ func (r *backlog) addStream(ctx context.Context, dir string, places []place) err
 	sink := fmt.Sprintf(`{name: lake, parquet: {to: "file://%s/lake", shared: true, roll: {age: 2s}}, deadline: 5m}`, dir)
 	stream := "streams:\n" + r.b.stream(repeatedTopic, r.s3.URL(bucket, "raw"), sink) + "    contract: {unique: true}\n    dedup: {mode: drop}\n"
 	for _, p := range places {
-		file := filepath.Join(p.dir, "twgd.yaml")
-		config, err := os.ReadFile(file)
-		if err != nil {
+		if err := p.reloadWith(ctx, r.b, stream); err != nil {
 			return err
 		}
-		if err := os.WriteFile(file, append(config, stream...), 0o600); err != nil {
-			return err
-		}
-		if out, err := exec.CommandContext(ctx, r.b.twgd, "reload", "-c", file).CombinedOutput(); err != nil {
-			return fmt.Errorf("reloading %s: %w: %s", p.name, err, out)
-		}
+	}
+	return nil
+}
+
+// reloadWith appends to the configuration of a running node, and reloads it.
+func (p place) reloadWith(ctx context.Context, b *bench, more string) error {
+	file := filepath.Join(p.dir, "twgd.yaml")
+	config, err := os.ReadFile(file)
+	if err != nil {
+		return err
+	}
+	if err := os.WriteFile(file, append(config, more...), 0o600); err != nil {
+		return err
+	}
+	reload := exec.CommandContext(ctx, b.twgd, "reload", "-c", file)
+	reload.Env = append(os.Environ(), b.env...)
+	if out, err := reload.CombinedOutput(); err != nil {
+		return fmt.Errorf("reloading %s: %w: %s", p.name, err, out)
 	}
 	return nil
 }

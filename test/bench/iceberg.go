@@ -90,7 +90,8 @@ type icebergSnapshot struct {
 	ID      int64 `json:"snapshot-id"`
 	Millis  int64 `json:"timestamp-ms"`
 	Summary struct {
-		Rows int `json:"total-records,string"`
+		Operation string
+		Rows      int `json:"total-records,string"`
 	}
 }
 
@@ -111,19 +112,32 @@ func loadIceberg(ctx context.Context, catalog, table string) (icebergMetadata, e
 	return loaded.Metadata, nil
 }
 
+// tableState is what the metadata of a lake table says.
+type tableState struct {
+	rows      int
+	snapshots int // without those of compactions
+}
+
+func readIceberg(ctx context.Context, catalog, table string) (state tableState, _ error) {
+	loaded, err := loadIceberg(ctx, catalog, table)
+	for _, s := range loaded.Snapshots {
+		if s.ID == loaded.Current {
+			state.rows = s.Summary.Rows
+		}
+		if s.Summary.Operation != "replace" {
+			state.snapshots++
+		}
+	}
+	return state, err
+}
+
 // checkIceberg compares the row count of the table's current snapshot.
 func checkIceberg(ctx context.Context, catalog, table string, want int) error {
-	loaded, err := loadIceberg(ctx, catalog, table)
+	state, err := readIceberg(ctx, catalog, table)
 	if err != nil {
 		return err
 	}
-	rows := 0
-	for _, s := range loaded.Snapshots {
-		if s.ID == loaded.Current {
-			rows = s.Summary.Rows
-		}
-	}
-	return wantRows(rows, want)
+	return wantRows(state.rows, want)
 }
 
 // commitWindow is the number of commits that are timed together, so that they include their share

@@ -60,7 +60,7 @@ type section struct {
 }
 
 // sections in the order in which they run.
-var sections = slices.Concat([]section{{"raw", measureRaw}, {"parquet", measureParquet}, {"iceberg", measureIceberg}, {"delta", measureDelta}, {deltaSpark, measureDeltaSpark}, {"postgres", measurePostgres}, {"typed", measureTyped}, {"tables", measureTables}, {"functions", measureFunctions}, {"nested", measureNested}, {"debezium", measureDebezium}, {"partitions", measurePartitions}, {"serial", measureSerial}, {"formats", measureFormats}, {"auditcost", measureAuditCost}, {"audit", measureAudit}, {"background", measureBackground}, {"oldfiles", measureOldFiles}, {"rebuild", measureRebuild}, {"apply", measureApply}, {"plan", measurePlan}, {"kafka", measureKafkaSink}, {peers, measurePeers}, {flinkInBucket, measureFlinkInBucket}, {"lake", measureLake}, {"lifetime", measureLifetime}, {"loads", measureLoads}, {"keepup", measureKeepUp}, {"steady", measureSteady}, {"slow", measureSlow}, {"delay", measureDelay}, {"distance", measureDistance}, {"latency", measureLatency}, {"ingest", measureIngest}, {"sizing", measureSizing}, {"commands", measureCommands}, {"overlap", measureOverlap}, {"idle", measureIdle}, {"screened", measureScreened}, {"backlog", measureBacklog}, {"failover", measureFailover}, {"streams", measureStreams}},
+var sections = slices.Concat([]section{{"raw", measureRaw}, {"parquet", measureParquet}, {"iceberg", measureIceberg}, {"delta", measureDelta}, {deltaSpark, measureDeltaSpark}, {"postgres", measurePostgres}, {"typed", measureTyped}, {"tables", measureTables}, {"functions", measureFunctions}, {"nested", measureNested}, {"debezium", measureDebezium}, {"partitions", measurePartitions}, {"serial", measureSerial}, {"formats", measureFormats}, {"auditcost", measureAuditCost}, {"audit", measureAudit}, {"background", measureBackground}, {"oldfiles", measureOldFiles}, {"rebuild", measureRebuild}, {"apply", measureApply}, {"plan", measurePlan}, {"kafka", measureKafkaSink}, {peers, measurePeers}, {flinkInBucket, measureFlinkInBucket}, {"lake", measureLake}, {"lifetime", measureLifetime}, {"loads", measureLoads}, {"keepup", measureKeepUp}, {"steady", measureSteady}, {"slow", measureSlow}, {"delay", measureDelay}, {"distance", measureDistance}, {"latency", measureLatency}, {"ingest", measureIngest}, {"sizing", measureSizing}, {"commands", measureCommands}, {"overlap", measureOverlap}, {"idle", measureIdle}, {"screened", measureScreened}, {"backlog", measureBacklog}, {"catchup", measureCatchUp}, {"failover", measureFailover}, {"streams", measureStreams}},
 	clusterSections, aloneSections)
 
 // peers is the section that only -only selects: its programs take minutes to install and to run.
@@ -121,7 +121,7 @@ func print(r *report, asJSON bool) {
 func parseOptions(args []string) (o options, err error) {
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
 	f.StringVar(&o.twgd, "twgd", "bin/twgd", "the program to measure")
-	f.StringVar(&o.baseline, "baseline", "", "the earlier program that the sections lifetime, loads, keepup and steady compare with; empty for release "+baselineRelease)
+	f.StringVar(&o.baseline, "baseline", "", "the earlier program that the sections lifetime, loads, keepup and steady compare with; empty for release "+baselineRelease+". The section catchup measures it only if it is named")
 	f.IntVar(&o.records, "records", 1_500_000, "records for raw and Parquet; half of them goes into Postgres")
 	f.IntVar(&o.valueSize, "value-size", 200, "bytes of a value")
 	f.IntVar(&o.partitions, "partitions", 6, "partitions of the topic")

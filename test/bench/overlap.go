@@ -94,27 +94,19 @@ func (r *bucketRun) download(ctx context.Context, prefix string) (files int, err
 	if err := os.RemoveAll(lake); err != nil {
 		return 0, err
 	}
-	for pages := s3.NewListObjectsV2Paginator(client, &s3.ListObjectsV2Input{Bucket: &r.bucket, Prefix: &prefix}); pages.HasMorePages(); {
-		page, err := pages.NextPage(ctx)
+	err = r.eachKey(ctx, prefix, func(key string) error {
+		got, err := client.GetObject(ctx, &s3.GetObjectInput{Bucket: &r.bucket, Key: &key})
 		if err != nil {
-			return 0, err
+			return err
 		}
-		for _, o := range page.Contents {
-			got, err := client.GetObject(ctx, &s3.GetObjectInput{Bucket: &r.bucket, Key: o.Key})
-			if err != nil {
-				return 0, err
-			}
-			body, err := io.ReadAll(got.Body)
-			path := filepath.Join(lake, strings.TrimPrefix(*o.Key, prefix))
-			if err := errors.Join(err, got.Body.Close(), os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, body, 0o644)); err != nil {
-				return 0, err
-			}
-			if strings.HasSuffix(path, ".parquet") {
-				files++
-			}
+		body, err := io.ReadAll(got.Body)
+		path := filepath.Join(lake, strings.TrimPrefix(key, prefix))
+		if strings.HasSuffix(path, ".parquet") {
+			files++
 		}
-	}
-	return files, nil
+		return errors.Join(err, got.Body.Close(), os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, body, 0o644))
+	})
+	return files, err
 }
 
 // commitTables counts the requests of a commit that adds a row to each of 16 Delta tables.
