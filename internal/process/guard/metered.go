@@ -13,7 +13,14 @@ const meteredBytes = 64 << 20
 // Metered is InOrder for work that learns its size as it goes, and calls Claim before it allocates. The
 // oldest item never waits, so large items run one at a time, and all others share the budget.
 func Metered[T, R any](ctx context.Context, parallel int, items []T, work func(context.Context, T) (R, error), use func(T, R) error) error {
-	m := &meter{budget: min(meteredBytes, debug.SetMemoryLimit(-1)/8), claims: map[int]int64{}, freed: make(chan struct{})}
+	return meteredWithin(ctx, parallel, Budget(), items, work, use)
+}
+
+// Budget returns the bytes that the items of one call of Metered share.
+func Budget() int64 { return min(meteredBytes, debug.SetMemoryLimit(-1)/8) }
+
+func meteredWithin[T, R any](ctx context.Context, parallel int, budget int64, items []T, work func(context.Context, T) (R, error), use func(T, R) error) error {
+	m := &meter{budget: budget, claims: map[int]int64{}, freed: make(chan struct{})}
 	indices := make([]int, len(items))
 	for i := range indices {
 		indices[i] = i
@@ -43,7 +50,12 @@ func Collect[T, R any](ctx context.Context, parallel int, items []T, work func(c
 
 // ForEach is Metered for work without a result.
 func ForEach[T any](ctx context.Context, parallel int, items []T, work func(context.Context, T) error) error {
-	return Metered(ctx, parallel, items, func(ctx context.Context, item T) (struct{}, error) { return struct{}{}, work(ctx, item) }, nil)
+	return ForEachWithin(ctx, parallel, Budget(), items, work)
+}
+
+// ForEachWithin is ForEach for a caller that has a budget of its own.
+func ForEachWithin[T any](ctx context.Context, parallel int, budget int64, items []T, work func(context.Context, T) error) error {
+	return meteredWithin(ctx, parallel, budget, items, func(ctx context.Context, item T) (struct{}, error) { return struct{}{}, work(ctx, item) }, nil)
 }
 
 // Claim waits until the item of Metered that ctx belongs to may take n more bytes, which it keeps until its
