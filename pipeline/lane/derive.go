@@ -16,6 +16,7 @@ type decoder struct {
 	tap    *tables.Tap
 	table  *tables.Worker // nil unless the stream has derived tables
 	traces tracing.Scope
+	live   bool // see tables.Tap.Worker
 }
 
 func newDecoder(d *schema.BatchDecoder, tap *tables.Tap, traces tracing.Scope, live bool) *decoder {
@@ -25,10 +26,10 @@ func newDecoder(d *schema.BatchDecoder, tap *tables.Tap, traces tracing.Scope, l
 	case tap == nil:
 		return &decoder{BatchDecoder: d, traces: traces}
 	}
-	return &decoder{d, tap, tap.Worker(live), traces}
+	return &decoder{d, tap, tap.Worker(live), traces, live}
 }
 
-func (d *decoder) fork() *decoder { return newDecoder(d.Fork(), d.tap, d.traces, true) }
+func (d *decoder) fork() *decoder { return newDecoder(d.Fork(), d.tap, d.traces, d.live) }
 
 // sift returns the first slice of a batch, or false if prepare must be called first.
 func (d *decoder) sift(ctx context.Context, all *sinks.Batch, maxRecord, size int64) (sifted, bool) {
@@ -88,7 +89,7 @@ func (d *decoder) trim(slice int64) (held int64) {
 
 // Deriver computes the rows of a typed sink exactly as its lane does. It is not safe for concurrent use.
 type Deriver struct {
-	decoder   *decoder
+	pool      decoderPool
 	maxRecord int64
 }
 
@@ -96,17 +97,21 @@ type Deriver struct {
 // without derived tables, and values for a sink that takes bytes. A maxRecord of 0 means no limit.
 func NewDeriver(values *schema.Values, tap *tables.Tap, maxRecord int64) *Deriver {
 	if values == nil {
-		return &Deriver{nil, maxRecord}
+		return &Deriver{maxRecord: maxRecord}
 	}
-	return &Deriver{newDecoder(values.Decoder(false), tap, tracing.Scope{}, false), maxRecord}
+	return &Deriver{newDecoderPool(newDecoder(values.Decoder(false), tap, tracing.Scope{}, false)), maxRecord}
 }
 
 // Derive calls f with consecutive slices of a batch, which are valid during the call. It fetches schemas
 // and plans as needed.
 func (d *Deriver) Derive(ctx context.Context, all *sinks.Batch, f func(tables.Slice) error) error {
-	return siftAll(ctx, d.decoder, all, d.maxRecord, maxSlice, func(s sifted) error {
-		return f(tables.Slice{Rows: s.rows, Rejects: s.rejects, Rest: s.rest, Misfits: d.decoder.misfits(s), Misreads: s.misreads, Tally: s.tally, Passed: s.passed})
-	})
+	first := d.pool.first
+	return siftAll(ctx, first, all, d.maxRecord, maxSlice, func(s sifted) error { return f(s.slice(first)) })
+}
+
+// slice converts the slice that a decoder has returned last.
+func (s sifted) slice(d *decoder) tables.Slice {
+	return tables.Slice{Rows: s.rows, Rejects: s.rejects, Rest: s.rest, Misfits: d.misfits(s), Misreads: s.misreads, Tally: s.tally, Passed: s.passed}
 }
 
 // Derived is what becomes of one record. It was filtered out if it has neither rows nor a Reject.

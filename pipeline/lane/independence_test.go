@@ -554,11 +554,11 @@ func TestBackfillOfABrokenTableFailsAtOnceAndOnlyForItsTopic(t *testing.T) {
 		s.lane.Adopt(sound)
 		time.Sleep(2 * answerTime)
 		began := time.Now()
-		if err := s.lane.Backfill(t.Context(), broken, record.Span{To: 5}); !OfTopic(err) || time.Since(began) > 0 {
+		if err := s.lane.Backfill(context.Background(), broken, record.Span{To: 5}); !OfTopic(err) || time.Since(began) > 0 {
 			t.Errorf("got %v after %v", err, time.Since(began))
 		}
 		s.setFault(func(context.Context, string, string) error { return errDown })
-		if err := s.lane.Backfill(t.Context(), sound, record.Span{To: 5}); !OfTopic(err) || !errors.Is(err, errDown) {
+		if err := s.lane.Backfill(context.Background(), sound, record.Span{To: 5}); !OfTopic(err) || !errors.Is(err, errDown) {
 			t.Errorf("a failed commit gives %v", err)
 		}
 	})

@@ -51,9 +51,9 @@ func (o *Offered) Rows() *sinks.Batch {
 	return o.rows
 }
 
-// rowsFor is Rows for a lane. The ids are zero if Options.SkipsIDs says so.
-func (o *Offered) rowsFor(l *Lane) *sinks.Batch {
-	if !l.skipsIDs() {
+// rowsFor is Rows, with ids that are zero if skipsIDs is set.
+func (o *Offered) rowsFor(skipsIDs bool) *sinks.Batch {
+	if !skipsIDs {
 		return o.Rows()
 	}
 	o.fillBare.Do(func() {
@@ -65,9 +65,9 @@ func (o *Offered) rowsFor(l *Lane) *sinks.Batch {
 func (l *Lane) skipsIDs() bool { return l.opt.SkipsIDs != nil && l.opt.SkipsIDs() }
 
 // rowsIn returns the part of rowsFor that is in s. It does not wait for the ids of other portions.
-func (o *Offered) rowsIn(l *Lane, s record.Span) *sinks.Batch {
-	if len(o.Dropped) > 0 || l.skipsIDs() {
-		return within(o.rowsFor(l), s)
+func (o *Offered) rowsIn(s record.Span, skipsIDs bool) *sinks.Batch {
+	if len(o.Dropped) > 0 || skipsIDs {
+		return within(o.rowsFor(skipsIDs), s)
 	}
 	ids := o.identify(firstAt(o.Batch.Records, s.From), firstAt(o.Batch.Records, s.To))
 	return within(sinks.FromRecords(o.Batch, ids), s)

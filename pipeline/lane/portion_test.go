@@ -120,7 +120,7 @@ func TestLaterPortionsAreDecodedAheadAndAddedInOrder(t *testing.T) {
 	}
 	release := block(o, 0)
 	l.opened = true
-	r := round{l: l, now: time.Now(), workers: 3, done: make(chan *job, 3)}
+	r := l.newRound(time.Now())
 	r.start(t.Context())
 	for range 2 {
 		j := <-r.done

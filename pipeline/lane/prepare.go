@@ -2,7 +2,6 @@ package lane
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
@@ -15,11 +14,10 @@ import (
 // of a topic in the background, while the batch that needs them stays in the queue. No other batch is decoded
 // meanwhile, except for those of other independent tables.
 type decoding struct {
-	decoders  []*decoder // idle ones; none if the sink takes values as bytes
-	first     *decoder   // the others are its forks
-	held      int64      // memory of the idle decoders, counted against the queue
-	preparing int        // preparations in progress
-	lacked    bool       // no slice was added since the last preparation, so decoding ahead may be in vain
+	decoderPool
+	held      int64 // memory of the idle decoders, counted against the queue
+	preparing int   // preparations in progress
+	lacked    bool  // no slice was added since the last preparation, so decoding ahead may be in vain
 	scouted   *scouted
 
 	waiting []*table // need a preparation while all slots are taken, the earliest first
@@ -35,32 +33,7 @@ func newDecoding(v *schema.Values, tap *tables.Tap, traces tracing.Scope) decodi
 		return decoding{}
 	}
 	d := newDecoder(v.Decoder(true), tap, traces, true)
-	return decoding{first: d, decoders: []*decoder{d}, again: newRetryDelay(), scouted: &scouted{next: map[record.Partition]int64{}, columns: map[topic]int{}}}
-}
-
-// borrow returns an idle decoder, or nil if the sink takes values as bytes.
-func (v *decoding) borrow() *decoder {
-	last := len(v.decoders) - 1
-	switch {
-	case v.first == nil:
-		return nil
-	case last < 0:
-		return v.first.fork()
-	}
-	d := v.decoders[last]
-	v.decoders = v.decoders[:last]
-	return d
-}
-
-func (v *decoding) giveBack(d *decoder) {
-	if d != nil {
-		v.decoders = append(v.decoders, d)
-	}
-}
-
-// take removes a decoder from the idle ones, if it is among them.
-func (v *decoding) take(d *decoder) {
-	v.decoders = slices.DeleteFunc(v.decoders, func(idle *decoder) bool { return idle == d })
+	return decoding{decoderPool: newDecoderPool(d), again: newRetryDelay(), scouted: &scouted{next: map[record.Partition]int64{}, columns: map[topic]int{}}}
 }
 
 // mayDecode reports whether the lane may go on with its queue.

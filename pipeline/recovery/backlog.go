@@ -14,7 +14,7 @@ type Backlog struct {
 	Windows, Records int64
 	Bytes            int64         // compressed, in raw; an estimate
 	Oldest           time.Duration // age of the oldest segment that is missing
-	Working          string        // the window that is being filled
+	Working          string        // the earliest window in flight, and the number of the others
 	LastError        string
 	Lost             int64 // offsets that the table has lost, in partitions that this node does not fill
 }

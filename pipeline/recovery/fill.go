@@ -11,7 +11,6 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/format/avrofile"
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/lease"
 	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/sinks"
@@ -55,81 +54,6 @@ func (a *Agent) isHeld(w window) bool {
 	return known
 }
 
-// fill leases one window and fills it. It returns false if another process holds the lease, or got
-// it meanwhile. If again is set, it writes even if the sink has the rows.
-func (a *Agent) fill(ctx context.Context, w window, again bool) (bool, error) {
-	name := a.claimName(w)
-	asking, cancel := context.WithTimeout(ctx, leaseTimeout)
-	defer cancel()
-	claim, ok, err := a.opt.Leases.Try(asking, windowLeasePrefix+name, windowLease)
-	switch {
-	case err != nil:
-		return false, fmt.Errorf("%w: %w", errClaims, err)
-	case !ok && !again:
-		a.held[name] = time.Now().Add(heldFor)
-		return false, nil
-	case !ok:
-		return false, nil
-	}
-	a.working(fmt.Sprintf("%v %v", w.p, w.s))
-	defer a.working("")
-	how, err := a.carry(ctx, claim, w, again)
-	a.opt.Metrics.window(a.opt.Stream, a.opt.Lane.Name(), how)
-	return err == nil && how != lost, err
-}
-
-// carry fills a window under its lease and releases the lease. If the lease is lost before that,
-// the window is left to the next holder, which is no error.
-func (a *Agent) carry(ctx context.Context, claim *lease.Held, w window, again bool) (how string, err error) {
-	work, cancel := context.WithTimeout(ctx, windowTimeout)
-	defer cancel()
-	defer context.AfterFunc(claim.Context(), cancel)()
-	there := false
-	if !again {
-		there, err = a.opt.Lane.Holds(work, w.p, w.s)
-	}
-	if err == nil && !there {
-		err = a.opt.Lane.Backfill(work, w.p, w.s)
-	}
-	giving, stop := context.WithTimeout(context.WithoutCancel(ctx), leaseTimeout)
-	defer stop()
-	switch {
-	case err == nil && there:
-		_ = claim.Done(giving) // if this fails, the next holder finds the same
-		return covered, nil
-	case err == nil:
-		a.opt.Lane.Complete()
-		return a.complete(giving, claim, w), nil
-	}
-	untrusted := claim.Context().Err() != nil
-	_ = claim.Release(giving) // if this fails, the lease expires
-	if untrusted && ctx.Err() == nil {
-		a.opt.Log.Info("recovery lease lost; another node will finish the window", "window", fmt.Sprintf("%v %v", w.p, w.s))
-		return lost, nil
-	}
-	return failed, err
-}
-
-// complete marks a window as filled. If the lease has expired, its next holder writes the same
-// rows, and each still exists only once.
-func (a *Agent) complete(ctx context.Context, claim *lease.Held, w window) (how string) {
-	err := claim.Done(ctx)
-	switch {
-	case errors.Is(err, lease.ErrStale):
-		a.opt.Log.Warn("recovery window finished after its lease expired; no rows were duplicated", "window", fmt.Sprintf("%v %v", w.p, w.s))
-		return stale
-	case err != nil: // the lease expires
-		a.opt.Log.Debug("lease release not confirmed", "window", fmt.Sprintf("%v %v", w.p, w.s), "error", err)
-	}
-	return done
-}
-
-func (a *Agent) working(on string) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.backlog.Working = on
-}
-
 // ErrNothing means that raw has no records in a range that should be replayed.
 var ErrNothing = errors.New("raw has no records in this range")
 
@@ -157,7 +81,7 @@ func (a *Agent) Force(ctx context.Context, p record.Partition, s record.Span, pr
 	for i, w := range windows {
 		progress(i, len(windows))
 		if err := a.fillOrWait(ctx, window{p, w}); err != nil {
-			return fmt.Errorf("window %v of %v: %w", w, p, err)
+			return err
 		}
 	}
 	progress(len(windows), len(windows))
@@ -188,14 +112,15 @@ func (a *Agent) untilWritten(ctx context.Context, p record.Partition, s record.S
 // the window again.
 func (a *Agent) fillOrWait(ctx context.Context, w window) error {
 	for {
-		ok, err := a.fill(ctx, w, true)
-		if ok || err != nil {
-			return err
+		f := a.newFlight(ctx, true)
+		f.write([]window{w})
+		if f.wrote || f.err != nil {
+			return f.err
 		}
 		select {
 		case <-time.After(a.opt.Every):
 		case <-ctx.Done():
-			return ctx.Err()
+			return w.failure(ctx.Err())
 		}
 	}
 }

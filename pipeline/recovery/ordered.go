@@ -47,8 +47,8 @@ func (a *Agent) inSequence(f found, chains map[record.Partition]record.Span) (du
 	return due, slices.DeleteFunc(f.supposed, leftToOwner)
 }
 
-// lendable returns the partitions of some windows, except the lowest of each owner. A lane is faster than an agent, so
-// it must not be left without work.
+// lendable returns the partitions of some windows, except the lowest of each owner. That one stays with the owner's
+// lane, which would otherwise be left without work.
 func lendable(behind []window, owners map[record.Partition]string) map[record.Partition]bool {
 	slices.SortFunc(behind, func(v, w window) int { return v.p.Compare(w.p) })
 	out, busy := map[record.Partition]bool{}, map[string]bool{}

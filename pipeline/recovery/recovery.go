@@ -67,7 +67,7 @@ type Options struct {
 	Weigh func(context.Context, record.Partition, record.Span) (int64, error)
 
 	// Share, if not nil, returns the part of its time that the agent may work, above 0 and at most
-	// 1. It pauses accordingly after each window.
+	// 1. It shortens its rounds accordingly, and pauses after each.
 	Share func() float64
 
 	Metrics *Metrics
@@ -81,8 +81,8 @@ type Orphans interface {
 	End(p record.Partition)
 }
 
-// Agent recovers one sink of one stream. It fills one window at a time, so that recovery does not
-// slow down the intake.
+// Agent recovers one sink of one stream. It has several windows in flight, within the memory of the sink's
+// lane, and leases each shortly before it reads it.
 //
 // Every agent covers all partitions, and its knowledge of the sink is never complete, because others
 // write there too. So it asks the sink again before it treats a gap as real, though not often, and
@@ -131,7 +131,7 @@ func New(opt Options) *Agent {
 }
 
 const (
-	roundTime     = 10 * time.Second // then gaps are searched again, even if windows are left
+	roundTime     = 10 * time.Second // between the requests of a search that are not made each time
 	windowTimeout = 15 * time.Minute // for one window
 	hangTimeout   = 5 * time.Second  // for a sink to notice that its context has ended
 	leaseTimeout  = 3 * time.Second  // for acquiring or releasing a lease
@@ -233,49 +233,6 @@ func (a *Agent) round(ctx context.Context, work bool) (more bool, err error) {
 	return more, errors.Join(err, ferr)
 }
 
-func (a *Agent) fillAll(ctx context.Context, due []window) (more bool, err error) {
-	begun, bad, refused := time.Now(), map[record.Partition]bool{}, map[string]bool{}
-	wrote := false
-	for _, w := range due {
-		if time.Since(begun) > roundTime || a.paused() {
-			return wrote || err == nil, err
-		}
-		if bad[w.p] || refused[w.p.Topic] {
-			continue
-		}
-		if a.isHeld(w) {
-			bad[w.p] = a.opt.Owners != nil
-			continue
-		}
-		started := time.Now()
-		ok, ferr := a.fill(ctx, w, false)
-		a.rest(ctx, time.Since(started))
-		if ferr != nil {
-			err = errors.Join(err, fmt.Errorf("window %v of %v: %w", w.s, w.p, ferr))
-			if errors.Is(ferr, errClaims) {
-				a.takeBack(due)
-			}
-			if destination(ferr) || errors.Is(ferr, errClaims) || ctx.Err() != nil {
-				return false, err
-			}
-			if errors.Is(ferr, lane.ErrWaiting) { // later windows may have the rows
-				a.held[a.claimName(w)] = time.Now().Add(waitingFor)
-				continue
-			}
-			bad[w.p], refused[w.p.Topic] = true, refused[w.p.Topic] || lane.OfTopic(ferr)
-			continue
-		}
-		if ok {
-			wrote = true
-			a.borrowed = w.p
-			a.filled(w)
-		} else if a.opt.Owners != nil {
-			bad[w.p] = true // the sink would refuse its later windows
-		}
-	}
-	return false, err
-}
-
 // waitingFor is how long an agent skips a window whose records wait for other rows.
 const waitingFor = 30 * time.Second
 
@@ -290,13 +247,21 @@ func (a *Agent) takeBack(due []window) {
 // longestRest limits a pause, because the share may change meanwhile.
 const longestRest = time.Minute
 
+// share returns the part of its time that the agent may work.
+func (a *Agent) share() float64 {
+	if a.opt.Share == nil {
+		return 1
+	}
+	if share := a.opt.Share(); share > 0 && share < 1 {
+		return share
+	}
+	return 1
+}
+
 // rest pauses after work, as the share requires.
 func (a *Agent) rest(ctx context.Context, worked time.Duration) {
-	if a.opt.Share == nil {
-		return
-	}
-	share := a.opt.Share()
-	if share <= 0 || share >= 1 {
+	share := a.share()
+	if share == 1 {
 		return
 	}
 	select {
@@ -361,6 +326,11 @@ type window struct {
 	p record.Partition
 	s record.Span
 }
+
+func (w window) String() string { return fmt.Sprintf("%v %v", w.p, w.s) }
+
+// failure names the window in an error.
+func (w window) failure(err error) error { return fmt.Errorf("window %v of %v: %w", w.s, w.p, err) }
 
 // claim returns the name of a window's lease. Agents may see different gaps in one window, because
 // one may not know the latest writes. So the name has the first offset of the window's place in the

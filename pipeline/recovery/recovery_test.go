@@ -98,7 +98,7 @@ func TestShareLeavesTimeToOthers(t *testing.T) {
 				}
 				return nil
 			})
-			p := s.start(options{node: "a", reader: true, agent: recovery.Options{Share: func() float64 { return share }}})
+			p := s.start(options{node: "a", reader: true, lane: loadPerWindow, agent: recovery.Options{Share: func() float64 { return share }}})
 			for p.agent.Backlog().Windows == 0 {
 				time.Sleep(100 * time.Millisecond)
 			}

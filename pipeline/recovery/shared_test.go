@@ -37,6 +37,9 @@ func (s *site) writeWhileAway(next int64, partitions ...record.Partition) {
 	s.src = pipetest.NewScript()
 }
 
+// loadPerWindow makes one window, which has 42 or 43 rows, fill a load.
+var loadPerWindow = lane.Options{Roll: sinks.Roll{Rows: 42, Age: 2 * time.Second}}
+
 // Any node recovers any partition, including those that are no longer read. Three nodes share the
 // work, each window is read once, and nodes without a source do as well as one with a source.
 func TestSharedAgentsShareTheWork(t *testing.T) {
@@ -52,7 +55,7 @@ func TestSharedAgentsShareTheWork(t *testing.T) {
 			loads := s.table.Calls("begin")
 			var fleet []*process
 			for _, node := range []string{"a", "b", "c"} {
-				fleet = append(fleet, s.start(options{node: node, reader: true}))
+				fleet = append(fleet, s.start(options{node: node, reader: true, lane: loadPerWindow}))
 			}
 			time.Sleep(3 * time.Minute)
 			s.complete(orders, 600)
@@ -456,8 +459,8 @@ func TestForceOverClaims(t *testing.T) {
 func TestNodesHelpALaneFarBehind(t *testing.T) {
 	for _, files := range []bool{false, true} {
 		onSite(t, files, func(s *site) {
-			p := s.start(options{node: "writer"})
-			q := s.start(options{node: "q", reader: true})
+			p := s.start(options{node: "writer", lane: loadPerWindow})
+			q := s.start(options{node: "q", reader: true, lane: loadPerWindow})
 			e := s.assign(orders)
 			time.Sleep(time.Minute)
 			s.table.Fault(closed)
