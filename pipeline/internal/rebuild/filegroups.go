@@ -24,12 +24,43 @@ type fileGroup struct {
 	*partitionRun
 	span  record.Span
 	files []record.Span
-	turn  turn
 	next  *fileGroup
+
+	// Groups are decoded in turn, so that new columns get the types and the order of a serial load.
+	before  int64           // offsets that precede the group in the run
+	turn    <-chan struct{} // closed when the previous group is decoded
+	decoded chan struct{}
 
 	rewritten record.SpanSet // rows of its files so far that later ones may have too
 	outcomes  []fileOutcome
 	shape     *column.Shape // of a file that begins before raw
+}
+
+func (g *fileGroup) awaitTurn(ctx context.Context) error {
+	select {
+	case <-g.turn:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// endTurn lets the next group be decoded. It is not called after an error, which stops the later ones.
+func (g *fileGroup) endTurn(ctx context.Context) error {
+	err := g.awaitTurn(ctx)
+	if err == nil {
+		close(g.decoded)
+	}
+	return err
+}
+
+func (g *fileGroup) isDecoded() bool {
+	select {
+	case <-g.decoded:
+		return true
+	default:
+		return false
+	}
 }
 
 // fileOutcome describes a file that was replaced, or kept if load is nil.
@@ -69,7 +100,8 @@ func (r *run) rewriteFiles(ctx context.Context, sink sinks.FileRewriter, plans [
 // unfinishedGroups yields the groups that an earlier run has not done, in order.
 func (r *run) unfinishedGroups(plans []plan) iter.Seq[*fileGroup] {
 	return func(yield func(*fileGroup) bool) {
-		order := newTurns(r.done)
+		before, turn := r.done, make(chan struct{})
+		close(turn)
 		for _, plan := range plans {
 			files, done := plan.spans, r.state.done(plan.partition)
 			for _, together := range overlapping(files) {
@@ -77,11 +109,14 @@ func (r *run) unfinishedGroups(plans []plan) iter.Seq[*fileGroup] {
 				if n < 0 {
 					n = len(files)
 				}
-				if done.Covers(together) {
-					order.offsets += together.Len()
-				} else if !yield(&fileGroup{partitionRun: r.partitions[plan.partition], span: together, files: files[:n], turn: order.next(together)}) {
-					return
+				if !done.Covers(together) {
+					g := &fileGroup{partitionRun: r.partitions[plan.partition], span: together, files: files[:n], before: before, turn: turn, decoded: make(chan struct{})}
+					if !yield(g) {
+						return
+					}
+					turn = g.decoded
 				}
+				before += together.Len()
 				files = files[n:]
 			}
 		}
@@ -105,10 +140,10 @@ func (r *run) rewriteGroups(ctx context.Context, sink sinks.FileRewriter, groups
 	}, func(g *fileGroup, _ struct{}) error {
 		problems := r.problems
 		g.countOutcomes()
-		r.done = g.turn.before + g.span.Len()
+		r.done = g.before + g.span.Len()
 		r.noteDone(part{g.p: {g.span}}, r.problems == problems)
 		// No file starts during a checkpoint, so those that are committed at about the same time share one.
-		if postponed++; g.next != nil && g.next.turn.hasEnded() && postponed < guard.Requests {
+		if postponed++; g.next != nil && g.next.isDecoded() && postponed < guard.Requests {
 			return nil
 		}
 		postponed = 0

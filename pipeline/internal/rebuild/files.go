@@ -13,6 +13,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/process/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/text/plural"
+	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -23,7 +24,7 @@ var errNewColumns = errors.New("the topic has new columns")
 func (g *fileGroup) rewriteFile(ctx context.Context, sink sinks.FileRewriter, s record.Span, last bool) error {
 	endTurn := func() error { return nil }
 	if last {
-		endTurn = sync.OnceValue(func() error { return g.turn.end(ctx) })
+		endTurn = sync.OnceValue(func() error { return g.endTurn(ctx) })
 	}
 	err := errNewColumns
 	for errors.Is(err, errNewColumns) {
@@ -109,19 +110,28 @@ func (f *fileLoad) fill(ctx context.Context, l *load, skip record.SpanSet) error
 		return guard.Claim(ctx, more)
 	}
 	if f.span.From >= f.first {
-		return f.read(ctx, f.turn, f.span, skip, add)
+		return f.decode(ctx, f.span, skip, add)
 	}
 	err := f.addOldRows(ctx, l, f.span.Intersect(record.Span{To: f.first}), add)
 	if err != nil || f.span.To <= f.first {
 		return err
 	}
-	return f.read(ctx, f.turn, record.Span{From: f.first, To: f.span.To}, skip, func(part slice) (err error) {
+	return f.decode(ctx, record.Span{From: f.first, To: f.span.To}, skip, func(part slice) (err error) {
 		part.Rows, err = f.conform(part.Rows)
 		if err != nil {
 			return err
 		}
 		return add(part)
 	})
+}
+
+// decode passes the slices of a span to use, during the turn of the group. It reads them without waiting for that.
+func (g *fileGroup) decode(ctx context.Context, s record.Span, skip record.SpanSet, use func(slice) error) error {
+	section := g.section(ctx, reading{span: s, before: g.before, use: use,
+		skip: func() (record.SpanSet, error) { return skip, nil },
+		end:  func(err error) error { return err }})
+	section.Turn = g.turn
+	return g.deriver.DeriveAll(ctx, []lane.Section{section})
 }
 
 // fileLoad decides whether one file may be replaced.

@@ -12,6 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/text/plural"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/internal/misfits"
+	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/pipeline/tables"
 	"github.com/stream-arrow/twgd/sinks"
@@ -92,28 +93,50 @@ func (l *load) takes(rows *sinks.Batch) bool { return l.shape == nil || l.shape 
 
 var errNotInRaw = errors.New("raw no longer has these offsets; retention may have deleted them during the rebuild")
 
-// read calls f with the decoded batches of all of s, without the skipped, hidden and erased offsets. It calls f only
-// during the turn.
-func (w *partitionRun) read(ctx context.Context, t turn, s record.Span, skip record.SpanSet, f func(slice) error) error {
-	skip = skip.Clone()
-	skip.Union(w.hidden.Within(s))
-	skip.Union(w.erased.Within(s))
-	ids, at := record.NewHasher(w.p), s.From
-	err := t.read(ctx, w.Raw, w.p, s, func(b *record.Batch) error {
+// reading is a span of raw whose records a run writes.
+type reading struct {
+	span   record.Span
+	before int64                          // offsets that precede it in the run
+	skip   func() (record.SpanSet, error) // returns the offsets to leave out
+	use    func(slice) error
+	end    func(error) error // as in lane.Section
+}
+
+// section returns the section that decodes all of a span, without the skipped, hidden and erased offsets.
+func (w *partitionRun) section(ctx context.Context, r reading) lane.Section {
+	return lane.Section{
+		Read: func(ctx context.Context, add lane.AddBatch) error { return w.read(ctx, r, add) },
+		Use: func(part tables.Slice, of *sinks.Batch) error {
+			if err := w.lease.Keep(ctx); err != nil {
+				return err
+			}
+			w.Progress(r.before+part.Rows.Span.To-r.span.From, w.total)
+			return r.use(slice{part, filteredOf(of, part), of})
+		},
+		End: r.end,
+	}
+}
+
+func (w *partitionRun) read(ctx context.Context, r reading, add lane.AddBatch) error {
+	skip, err := r.skip()
+	if err != nil {
+		return err
+	}
+	skip = skip.Within(r.span)
+	skip.Union(w.hidden.Within(r.span))
+	skip.Union(w.erased.Within(r.span))
+	at := r.span.From
+	err = w.Raw.Read(ctx, w.p, r.span, func(b *record.Batch) error {
 		if b.First != at {
 			return errNotInRaw
 		}
 		at = b.Next
-		all, _ := sinks.FromRecords(b, ids.IDs(nil, b.Records)).Filter(func(r *record.Record) bool { return skip.Overlaps(only(r.Offset)) })
-		return w.deriver.Derive(ctx, all, func(part tables.Slice) error {
-			if err := w.lease.Keep(ctx); err != nil {
-				return err
-			}
-			w.Progress(t.before+part.Rows.Span.To-s.From, w.total)
-			return f(slice{part, filteredOf(all, part), all})
-		})
+		if !skip.Overlaps(b.Span()) {
+			return add(b, nil)
+		}
+		return add(b, func(offset int64, _ record.ID) bool { return skip.Overlaps(only(offset)) })
 	})
-	if err == nil && at != s.To {
+	if err == nil && at != r.span.To {
 		return errNotInRaw
 	}
 	return err

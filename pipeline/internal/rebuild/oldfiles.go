@@ -35,7 +35,7 @@ func (f *fileLoad) addOldRows(ctx context.Context, l *load, old record.Span, add
 	if !exists {
 		return fmt.Errorf("%w: it was deleted meanwhile", errUnconvertible)
 	}
-	if err := f.turn.wait(ctx); err != nil { // so that one row group is decoded at a time
+	if err := f.awaitTurn(ctx); err != nil { // so that one row group is decoded at a time
 		return err
 	}
 	if f.shape == nil {
@@ -56,7 +56,7 @@ func (f *fileLoad) addOldRows(ctx context.Context, l *load, old record.Span, add
 			return add(slice{Slice: tables.Slice{Rows: b}})
 		})
 		span.From = to
-		f.Progress(f.turn.before+to-old.From, f.total)
+		f.Progress(f.before+to-old.From, f.total)
 		return cmp.Or(err, f.lease.Keep(ctx))
 	}
 	for row, err := range file.ReplacedRows(ctx, record.NewSpanSet(old).Difference(f.erased).Difference(f.rewritten)) {

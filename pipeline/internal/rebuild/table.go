@@ -4,14 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/ability"
-	"github.com/stream-arrow/twgd/internal/objstore/asof"
-	"github.com/stream-arrow/twgd/internal/process/guard"
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/internal/text/plural"
 	"github.com/stream-arrow/twgd/pipeline/recovery"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/sinks"
@@ -121,83 +117,21 @@ func (r *run) rewriteTable(ctx context.Context, sink sinks.TableRewriter, plans 
 	return r.fill(ctx, t, plans)
 }
 
-// transactions groups batches into transactions.
+// transactions describes how a run writes to a table.
 type transactions struct {
 	*run
 	begin   func() (sinks.Writer, error)
 	appends bool                // the records have no rows yet
 	sink    sinks.TableRewriter // nil if it appends
 	whole   bool                // see divide
+}
 
-	open   sinks.Writer // nil between transactions
+// transaction is the rows of one commit.
+type transaction struct {
+	*transactions
+	open   sinks.Writer
 	shares []share
 	noRows int64 // records in it that were rejected or filtered out
-}
-
-func (t *transactions) writeParts(ctx context.Context, parts []part) error {
-	defer t.discard()
-	for _, spans := range parts {
-		var concerned []*partitionRun
-		for _, p := range slices.SortedFunc(maps.Keys(spans), record.Partition.Compare) {
-			concerned = append(concerned, t.partitions[p])
-		}
-		problems := t.problems
-		if err := t.rewritePart(ctx, concerned, spans); err != nil {
-			return err
-		}
-		t.noteDone(spans, t.problems == problems)
-		if err := t.checkpointIfDue(ctx); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (t *transactions) rewritePart(ctx context.Context, runs []*partitionRun, spans part) error {
-	reading := asof.Now(ctx) // not for the sink, which may read later records
-	partitions, duplicates := make([]record.Partition, len(runs)), make([][]sinks.Erased, len(runs))
-	for i, w := range runs {
-		partitions[i] = w.p
-		for _, s := range spans[w.p] {
-			_, more, err := w.duplicates(reading, w.p, s)
-			if duplicates[i] = append(duplicates[i], more...); err != nil {
-				return fmt.Errorf("%v: offsets %v: %w", w.p, s, err)
-			}
-		}
-	}
-	stored, err := t.withRows(ctx, partitions, duplicates)
-	if err != nil {
-		return err
-	}
-	type spanRead struct {
-		*partitionRun
-		span record.Span
-		skip record.SpanSet
-		turn turn
-	}
-	var reads []spanRead
-	order := newTurns(t.done)
-	for i, w := range runs {
-		skip := offsetsOf(duplicates[i]).Difference(stored[i])
-		for _, s := range spans[w.p] {
-			reads = append(reads, spanRead{w, s, skip, order.next(s)})
-		}
-	}
-	if err := guard.ForEach(reading, guard.Requests, reads, func(reading context.Context, r spanRead) error {
-		if err := r.read(reading, r.turn, r.span, r.skip, func(s slice) error { return t.write(ctx, r.partitionRun, s) }); err != nil {
-			return fmt.Errorf("%v: offsets %v: %w", r.p, r.span, err)
-		}
-		return r.turn.end(reading)
-	}); err != nil {
-		return err
-	}
-	t.done = order.offsets
-	if err := t.flush(ctx); err != nil && len(runs) == 1 {
-		return fmt.Errorf("%v: offsets %v: %w", runs[0].p, record.NewSpanSet(spans[runs[0].p]...), err)
-	} else if err != nil {
-		return fmt.Errorf("%v and %s: %w", runs[0].p, plural.Count(len(runs)-1, "other partition"), err)
-	}
-	return nil
 }
 
 func offsetsOf(records []sinks.Erased) (offsets record.SpanSet) {
@@ -251,27 +185,17 @@ func (t *transactions) withRowsAtOffsets(ctx context.Context, partitions []recor
 	return stored, err
 }
 
-// write adds a slice. The slices of one partition must follow each other.
-func (t *transactions) write(ctx context.Context, w *partitionRun, s slice) (err error) {
-	continues := func() bool { return len(t.shares) > 0 && t.last().partitionRun == w }
+// takes reports whether a slice may be added to the transaction.
+func (t *transaction) takes(w *partitionRun, s slice) bool {
 	differs := func(o share) bool {
 		return (o.partitionRun == w || t.appends && o.p.Topic == w.p.Topic) && !o.takes(s.Rows)
 	}
-	if t.open != nil && (slices.ContainsFunc(t.shares, differs) || t.full()) {
-		if err := t.flush(ctx); err != nil {
-			return err
-		}
-	}
-	if t.open == nil {
-		writer, err := t.begin()
-		if err != nil {
-			return err
-		}
-		t.open = writer
-	}
-	if !continues() {
-		t.shares = append(t.shares, share{w, newLoad(t.open)})
-	}
+	return !slices.ContainsFunc(t.shares, differs) && !t.full()
+}
+
+// write adds a slice.
+func (t *transaction) write(w *partitionRun, s slice) error {
+	own := t.shareOf(w)
 	t.noRows += int64(len(s.Rejects) + len(s.filtered))
 	if t.appends {
 		if noter := ability.OfWriter(t.open).RejectNoter; noter != nil { // now, while their records are valid
@@ -282,13 +206,23 @@ func (t *transactions) write(ctx context.Context, w *partitionRun, s slice) (err
 			rows.Span.From, s.Rows = 0, &rows
 		}
 	}
-	return w.add(t.last().load, s)
+	return w.add(own.load, s)
 }
 
-func (t *transactions) last() share { return t.shares[len(t.shares)-1] }
+// shareOf returns the share of a partition, and adds it if necessary.
+func (t *transaction) shareOf(w *partitionRun) share {
+	for _, s := range slices.Backward(t.shares) {
+		if s.partitionRun == w {
+			return s
+		}
+	}
+	added := share{w, newLoad(t.open)}
+	t.shares = append(t.shares, added)
+	return added
+}
 
-// full reports whether the open transaction has reached its limits.
-func (t *transactions) full() bool {
+// full reports whether the transaction has reached its limits.
+func (t *transaction) full() bool {
 	size := t.open.Size()
 	rows := size.Rows + t.noRows
 	switch {
@@ -322,12 +256,8 @@ func (t *transactions) remove(ctx context.Context, records map[record.Partition]
 	return t.commit(ctx, w, nil)
 }
 
-// flush commits the open transaction. A rewrite logs its rejects afterwards, when it knows which of them have rows.
-func (t *transactions) flush(ctx context.Context) error {
-	if t.open == nil {
-		return nil
-	}
-	defer t.discard()
+// flush commits the transaction. A rewrite logs its rejects afterwards, when it knows which of them have rows.
+func (t *transaction) flush(ctx context.Context) error {
 	if t.appends {
 		return t.commitNew(ctx)
 	}
@@ -355,7 +285,7 @@ func (t *transactions) flush(ctx context.Context) error {
 }
 
 // reject adds the sink's rejects to the loads of their partitions.
-func (t *transactions) reject(refused []sinks.Reject) {
+func (t *transaction) reject(refused []sinks.Reject) {
 	for i, r := range refused {
 		s := t.shares[max(0, slices.IndexFunc(t.shares, func(s share) bool { return s.p == r.Partition }))]
 		s.reject(s.load, refused[i:i+1])
@@ -364,7 +294,7 @@ func (t *transactions) reject(refused []sinks.Reject) {
 
 // commitNew commits offsets that are not covered yet, so it logs the rejects first. A replacement stops at a record
 // that used to have a row, unless that is allowed.
-func (t *transactions) commitNew(ctx context.Context) error {
+func (t *transaction) commitNew(ctx context.Context) error {
 	hadRows := func(s share) record.SpanSet { return s.rejected.Difference(s.logged.Difference(s.repaired)) }
 	var stop error // a sink need not wrap it
 	report := func(ctx context.Context, refused []sinks.Reject) error {
@@ -402,7 +332,7 @@ func (t *transactions) expects(s share) bool {
 
 // settleRejects logs the rejects of a committed transaction. Rows that these records already have are removed
 // if that is allowed, and otherwise reported.
-func (t *transactions) settleRejects(ctx context.Context) error {
+func (t *transaction) settleRejects(ctx context.Context) error {
 	partitions, records := make([]record.Partition, len(t.shares)), make([][]sinks.Erased, len(t.shares))
 	for i, s := range t.shares {
 		partitions[i] = s.p
@@ -443,11 +373,4 @@ func (t *transactions) settleRejects(ctx context.Context) error {
 	t.result.Rejected += rows
 	t.result.Removed += rows
 	return nil
-}
-
-func (t *transactions) discard() {
-	if t.open != nil {
-		t.open.Discard()
-	}
-	t.open, t.shares, t.noRows = nil, nil, 0
 }
