@@ -111,7 +111,7 @@ func (v *Survey) findLost(ctx context.Context, rewritten *reach) (lost []string,
 	}
 	parallel := 16
 	if verify { // each holds a column chunk
-		parallel = 2
+		parallel = 4
 	}
 	if err := guard.Claim(ctx, int64(min(parallel, len(doubtful)))*footerBytes); err != nil {
 		return nil, err
@@ -194,7 +194,7 @@ var identifying = []string{mapping.RecordID, "__kafka_topic", "__kafka_partition
 // decode reads the footer of a file, and the columns that findLost describes. Other engines may use encodings that
 // twgd does not know, which is no damage.
 func (v *Survey) decode(ctx context.Context, in tablesink.File, rewritten *reach) error {
-	f, err := v.Rows.Open(ctx, in)
+	f, err := v.Rows.OpenForSearch(ctx, in)
 	if err != nil || rewritten == nil || in.Foreign || v.Columns.Has(metacol.Offset) && !rewritten.touches(in) {
 		return err
 	}

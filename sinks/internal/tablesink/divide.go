@@ -36,12 +36,12 @@ type division struct {
 // Divide implements sinks.Divider for one table.
 func (s *Scan) Divide(ctx context.Context, offsets Spans, rows, maxRows int64) ([]Spans, error) {
 	d := division{offsets: offsets, extents: map[record.Partition][]extent{}}
-	for _, e := range s.Files {
-		found, err := s.locate(ctx, e, offsets)
-		if err != nil {
-			return nil, err
-		}
+	err := s.locateAll(ctx, offsets, func(e File, found located) error {
 		d.add(e.Size, found)
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
 	return d.parts(rows, maxRows), nil
 }

@@ -97,7 +97,7 @@ func (f File) MayHave(offsets record.SpanSet) bool {
 }
 
 func (v Finder) readIndex(ctx context.Context, e File) (datafile.Index, error) {
-	f, err := v.Open(ctx, e)
+	f, err := v.OpenForSearch(ctx, e)
 	if err != nil {
 		return nil, err
 	}
