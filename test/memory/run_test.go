@@ -45,6 +45,7 @@ type load struct {
 	dir     string
 	streams []harness.Stream
 	lakes   []string
+	voter   bool // the node is a cluster of one
 	// beside, if set, is called with each status of the first stream. The run lasts until it returns true.
 	beside func(node *harness.Node, status harness.StreamStatus) (done bool)
 
@@ -77,6 +78,9 @@ func (l *load) run() *load {
 	t := l.t
 	t.Helper()
 	node := suite.Node(t, "a", l.streams...)
+	if l.voter {
+		node.Alone()
+	}
 	method := node.LimitMemory(*limitMiB << 20)
 	node.Start()
 	begin := time.Now()

@@ -24,11 +24,17 @@ func TestManyTablePartitionsInABucket(t *testing.T) {
 		Other: map[string]any{"delta": map[string]any{"to": table, "partition_by": []string{"shop"}, "roll": map[string]string{"age": "10s"}}}}}
 	l.run()
 
-	query := fmt.Sprintf(`select count(*), count(distinct seq) filter (%s and shop = seq %% %d)
-		from (select __kafka_offset * %d + __kafka_partition as seq, * from delta_scan(?))`, documentIntact, partitions, b.Partitions)
+	l.wantDeltaRows(table, fmt.Sprintf("%s and shop = seq %% %d", documentIntact, partitions))
+}
+
+// wantDeltaRows is wantRows for all records and a Delta table in a bucket.
+func (l *load) wantDeltaRows(table, condition string) {
+	l.t.Helper()
+	query := fmt.Sprintf(`select count(*), count(distinct seq) filter (%s)
+		from (select __kafka_offset * %d + __kafka_partition as seq, * from delta_scan(?))`, condition, l.Partitions)
 	var got [2]int
-	harness.Must(t, servers.DeltaReaders(t.Context(), "print(json.dumps(duck().execute(sys.argv[1], sys.argv[2:]).fetchone()))", nil, &got, query, suite.Local(t, table)))
-	if got != [2]int{b.records, b.records} {
-		t.Errorf("the table has %d rows, of which %d are distinct and correct; want %d", got[0], got[1], b.records)
+	harness.Must(l.t, servers.DeltaReaders(l.t.Context(), "print(json.dumps(duck().execute(sys.argv[1], sys.argv[2:]).fetchone()))", nil, &got, query, suite.Local(l.t, table)))
+	if got != [2]int{l.records, l.records} {
+		l.t.Errorf("the table has %d rows, of which %d are distinct and correct; want %d", got[0], got[1], l.records)
 	}
 }

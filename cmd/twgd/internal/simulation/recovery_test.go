@@ -6,13 +6,14 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-const borrowing = "recovery nodes and an ordered table"
+const borrowing = "recovery nodes and a backlog"
 
 const borrowingConfig = `version: 2
 node: {id: %[1]s, data_dir: "%[2]s", mode: %[3]s}
@@ -27,21 +28,27 @@ streams:
       - name: lake
         deadline: 20s
         queue: 1MiB
-        delta: {%[4]s, roll: {rows: 100, age: 5s}}
+        %[5]s: {%[4]s, roll: {rows: 100, age: 5s}}
 `
 
-func TestRecoveryNodesTakeTheBacklogOfADeltaTable_Slow(t *testing.T) {
+func TestRecoveryNodesTakeTheBacklogOfADeltaTable_Slow(t *testing.T) { simulateBorrowing(t, delta) }
+
+func TestRecoveryNodesShareTheBacklogOfAnIcebergTable_Slow(t *testing.T) {
+	simulateBorrowing(t, iceberg)
+}
+
+func simulateBorrowing(t *testing.T, f format) {
 	t.Parallel()
 	latency := latency{Read: 15 * time.Millisecond, List: 30 * time.Millisecond, Write: 200 * time.Millisecond}
-	simulateTrial(t, scenario{Seed: *seedFlag, Nodes: 3, Latency: latency, Trial: &trial{Name: borrowing, Format: delta}})
+	simulateTrial(t, scenario{Seed: *seedFlag, Nodes: 3, Latency: latency, Trial: &trial{Name: borrowing, Format: f}})
 }
 
 // runBorrowingTrial lets a backlog build up on one ingest node, and then starts two recovery nodes. One of them is
-// killed while it has a partition. It does not return.
+// killed while several windows are in flight. It does not return.
 func (w *world) runBorrowingTrial() {
 	const partitions = 6
 	w.turn.Lock()
-	t := table{Stream: "many", Sink: "lake", Topic: "topic0", Format: delta}
+	t := table{Stream: "many", Sink: "lake", Topic: "topic0", Format: w.Trial.Format}
 	f := &fleet{lake: &lake{world: w, trial: w.Trial, tables: []table{t}}, nodes: w.machines[:w.Nodes]}
 	owner, helpers := f.nodes[0], f.nodes[1:]
 	w.outside(func() {
@@ -49,7 +56,7 @@ func (w *world) runBorrowingTrial() {
 	})
 	for _, m := range f.nodes {
 		mode := map[bool]string{true: "both", false: "recovery"}[m == owner]
-		check(os.WriteFile(m.file, fmt.Appendf(nil, borrowingConfig, m.name, m.dataDir(), mode, t.Destination()), 0o644))
+		check(os.WriteFile(m.file, fmt.Appendf(nil, borrowingConfig, m.name, m.dataDir(), mode, t.Destination(), t.Format), 0o644))
 	}
 	w.start(owner)
 	w.await("the owner to read", func() bool { return !f.ownsNone(owner) })
@@ -76,6 +83,9 @@ func (w *world) runBorrowingTrial() {
 	if writers := f.senders(f.store.counts.take(), request.publishesRows); !slices.Equal(writers, f.nodes) {
 		f.fail(wasteful, "only %v have written the backlog", writers)
 	}
+	if !w.within(30*time.Second, func() bool { return f.hasSeveralWindows(helpers[0]) }) {
+		f.fail(wasteful, "recovery never has several windows in flight")
+	}
 	f.kill(helpers[0])
 	w.await("the backlog to end", func() bool {
 		now := f.figuresOf(owner)
@@ -100,4 +110,11 @@ func (f *fleet) figuresOf(m *machine) sinkFigures {
 	}
 	check(json.Unmarshal(f.query(m, "status"), &status))
 	return status.Streams[0].Sinks[0]
+}
+
+// hasSeveralWindows reports whether the node that `twgd recover` shows has more than one window in flight.
+func (f *fleet) hasSeveralWindows(m *machine) bool {
+	var backlogs []struct{ Working string }
+	check(json.Unmarshal(f.query(m, "recover"), &backlogs))
+	return len(backlogs) > 0 && strings.HasSuffix(backlogs[0].Working, " more")
 }
