@@ -14,7 +14,7 @@ import (
 func TestKillDuringRecovery(t *testing.T) {
 	kills := min(max(*rounds/4, 3), 10)
 	h := lay(t, suite.Bucket(t, "raw"), suite.Bucket(t, "lake"), 1, func(s *harness.Stream) {
-		s.Recovery = map[string]any{"window": 1000}
+		s.Recovery = map[string]any{"window": 5000}
 	})
 	n := h.nodes[0].Alone()
 	sinks := n.Streams[0].Sinks
