@@ -92,6 +92,7 @@ func TestShareLeavesTimeToOthers(t *testing.T) {
 	took := func(share float64) (took time.Duration) {
 		onSite(t, false, func(s *site) {
 			s.writeWhileAway(4000, orders)
+			time.Sleep(time.Minute)                                  // so that the first search finds all windows
 			s.table.Fault(func(_ context.Context, op string) error { // the sink works again, and is slow
 				if op == "commit" {
 					time.Sleep(time.Second)
