@@ -60,11 +60,14 @@ type section struct {
 }
 
 // sections in the order in which they run.
-var sections = slices.Concat([]section{{"raw", measureRaw}, {"parquet", measureParquet}, {"iceberg", measureIceberg}, {"delta", measureDelta}, {deltaSpark, measureDeltaSpark}, {"postgres", measurePostgres}, {"typed", measureTyped}, {"tables", measureTables}, {"functions", measureFunctions}, {"nested", measureNested}, {"debezium", measureDebezium}, {"partitions", measurePartitions}, {"serial", measureSerial}, {"formats", measureFormats}, {"auditcost", measureAuditCost}, {"audit", measureAudit}, {"background", measureBackground}, {"oldfiles", measureOldFiles}, {"rebuild", measureRebuild}, {"apply", measureApply}, {"plan", measurePlan}, {"kafka", measureKafkaSink}, {peers, measurePeers}, {flinkInBucket, measureFlinkInBucket}, {"lake", measureLake}, {"lifetime", measureLifetime}, {"loads", measureLoads}, {"keepup", measureKeepUp}, {"steady", measureSteady}, {"slow", measureSlow}, {"delay", measureDelay}, {"distance", measureDistance}, {"latency", measureLatency}, {"ingest", measureIngest}, {"sizing", measureSizing}, {"commands", measureCommands}, {"overlap", measureOverlap}, {"idle", measureIdle}, {"screened", measureScreened}, {"backlog", measureBacklog}, {"catchup", measureCatchUp}, {"failover", measureFailover}, {"streams", measureStreams}},
+var sections = slices.Concat([]section{{"raw", measureRaw}, {"parquet", measureParquet}, {"iceberg", measureIceberg}, {"delta", measureDelta}, {deltaSpark, measureDeltaSpark}, {"postgres", measurePostgres}, {"typed", measureTyped}, {"tables", measureTables}, {"functions", measureFunctions}, {"nested", measureNested}, {"debezium", measureDebezium}, {"partitions", measurePartitions}, {"serial", measureSerial}, {simulatedCores, measureCores}, {"formats", measureFormats}, {"auditcost", measureAuditCost}, {"audit", measureAudit}, {"background", measureBackground}, {"oldfiles", measureOldFiles}, {"rebuild", measureRebuild}, {"apply", measureApply}, {"plan", measurePlan}, {"kafka", measureKafkaSink}, {peers, measurePeers}, {flinkInBucket, measureFlinkInBucket}, {"lake", measureLake}, {"lifetime", measureLifetime}, {"loads", measureLoads}, {"keepup", measureKeepUp}, {"steady", measureSteady}, {"slow", measureSlow}, {"delay", measureDelay}, {"distance", measureDistance}, {"latency", measureLatency}, {"ingest", measureIngest}, {"sizing", measureSizing}, {"commands", measureCommands}, {"overlap", measureOverlap}, {"idle", measureIdle}, {"screened", measureScreened}, {"backlog", measureBacklog}, {"catchup", measureCatchUp}, {"failover", measureFailover}, {"streams", measureStreams}},
 	clusterSections, aloneSections)
 
 // peers is the section that only -only selects: its programs take minutes to install and to run.
 const peers = "peers"
+
+// simulatedCores is also selected only by -only, because it needs the privilege to trace threads.
+const simulatedCores = "cores"
 
 // aloneSections need no Kafka; dedup compares with Redis where that can be had.
 var aloneSections = []section{{"dedup", measureDedup}, {"latest", measureLatest}, {"upserts", measureUpserts}, {"largetable", measureLargeTable}, {"scattered", measureScattered}, {"compaction", measureCompaction}, {"history", measureHistory}, {"erasures", measureErasures}, {"periods", measurePeriods}, {"push", measurePush}, {"files", measureFiles}, {"sharing", measureSharing}, {"icebergsource", measureIcebergSource}, {"flight", measureFlight}, {"pgsource", measurePostgresSource}, {"pgcopy", measurePostgresCopy}, {"pulsar", measurePulsar}, {"rabbitmq", measureRabbitMQ}, {"amqp", measureAMQP}, {"protobuf", measureProtobuf}, {"web", measureWeb},
@@ -121,7 +124,7 @@ func print(r *report, asJSON bool) {
 func parseOptions(args []string) (o options, err error) {
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
 	f.StringVar(&o.twgd, "twgd", "bin/twgd", "the program to measure")
-	f.StringVar(&o.baseline, "baseline", "", "the earlier program that the sections lifetime, loads, keepup and steady compare with; empty for release "+baselineRelease+". The section catchup measures it only if it is named")
+	f.StringVar(&o.baseline, "baseline", "", "the earlier program that the sections lifetime, loads, keepup and steady compare with; empty for release "+baselineRelease+". The sections cores and flinkbucket default to 0.6.0, and catchup to none")
 	f.IntVar(&o.records, "records", 1_500_000, "records for raw and Parquet; half of them goes into Postgres")
 	f.IntVar(&o.valueSize, "value-size", 200, "bytes of a value")
 	f.IntVar(&o.partitions, "partitions", 6, "partitions of the topic")
@@ -188,7 +191,7 @@ func (o *options) check(f *flag.FlagSet) error {
 
 // wants reports whether a section is to be run.
 func (o *options) wants(name string) bool {
-	return len(o.only) == 0 && name != peers && name != deltaSpark && name != flinkInBucket || slices.Contains(o.only, name)
+	return len(o.only) == 0 && name != peers && name != deltaSpark && name != flinkInBucket && name != simulatedCores || slices.Contains(o.only, name)
 }
 
 // run measures. If a section fails, it still runs the others.
