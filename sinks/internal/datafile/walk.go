@@ -30,7 +30,7 @@ func (encode physical[T]) walk(g *file.RowGroupReader, leaf int, visit func(def,
 	if !ok {
 		return fmt.Errorf("column %s has an unexpected type", c.Descriptor().Path())
 	}
-	const batch = 1024
+	batch := min(max(g.NumRows(), 64), 1024) // a commit to a quiet table has few rows
 	values, defs, reps := make([]T, batch), make([]int16, batch), make([]int16, batch)
 	present, rows, value := c.Descriptor().MaxDefinitionLevel(), int64(0), []byte{}
 	for {

@@ -77,8 +77,8 @@ type blockReader struct {
 
 // read visits the items of some blocks of a section. Their numbers, which count from the section's start, must ascend.
 func (r *blockReader) read(s section, blocks []int, visit func(block int, items []byte)) error {
-	if r.buffer == nil {
-		r.buffer = make([]byte, blocksAhead*blockSize)
+	if size := min(s.blocks(), blocksAhead) * blockSize; len(r.buffer) < size {
+		r.buffer = make([]byte, size)
 	}
 	for len(blocks) > 0 {
 		first, n := blocks[0], 1

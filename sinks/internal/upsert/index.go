@@ -232,7 +232,9 @@ func (x *Index) build(f tablesink.File, content *parquetfile.File, columns *mapp
 }
 
 func (x *Index) encode(to io.Writer, content *parquetfile.File, columns *mapping.Table) error {
-	w, entries := &blockWriter{Writer: bufio.NewWriterSize(to, blocksAhead*blockSize)}, make([]entry, 0, min(content.NumRows(), segmentRows))
+	rows := min(content.NumRows(), segmentRows)
+	blocks := min(4+rows/64, blocksAhead) // about those of the whole file, since most files are small
+	w, entries := &blockWriter{Writer: bufio.NewWriterSize(to, int(blocks)*blockSize)}, make([]entry, 0, rows)
 	endSegment := func() {
 		w.endBlock()
 		sortSpread(entries, func(e *entry) uint64 { return e.key.high }, func(a, b entry) int { return a.key.compare(b.key) })

@@ -70,12 +70,15 @@ func TestMemoryLimitFollowsTheHeap(t *testing.T) {
 	}
 	l := heapLimit{planned: 300, most: 900}
 	for live, want := range map[int64]int64{0: 300, 240: 300, 244: 305, 480: 600, 720: 900, 5000: 900} {
-		if got := l.at(live); got != want {
+		if got := l.at(live, 0); got != want {
 			t.Errorf("%d bytes in use: a limit of %d, want %d", live, got, want)
 		}
 	}
 
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
+	if got := l.at(400, 150); got != 650 {
+		t.Errorf("with 400 bytes in use and an overhead of 150, the limit is %d", got)
+	}
 	l = heapLimit{planned: 1 * mib, most: math.MaxInt64}
 	held := make([]byte, 100*mib)
 	runtime.GC()
@@ -105,7 +108,7 @@ func TestMemoryLimitFollowsTheHeap(t *testing.T) {
 func TestOnlyABucketGetsMoreRoomForGarbage(t *testing.T) {
 	limit := func(raw pipeline.RawConfig, nodeLimit int64) int64 {
 		cfg := &nodeconfig.Config{Streams: []pipeline.Config{{Budget: 64 << 20, Raw: raw}}}
-		return newHeapLimit(cfg.Demand().Fit(nodeLimit)).at(0)
+		return newHeapLimit(cfg.Demand().Fit(nodeLimit)).at(0, 0)
 	}
 	local, bucket := pipeline.RawConfig{To: "file:///raw"}, pipeline.RawConfig{To: "s3://lake/raw"}
 	if more := limit(bucket, 0) - limit(local, 0); more != bucketRoom {
