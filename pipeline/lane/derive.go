@@ -89,7 +89,8 @@ func (d *decoder) trim(slice int64) (held int64) {
 
 // Deriver computes the rows of a typed sink exactly as its lane does. It is not safe for concurrent use.
 type Deriver struct {
-	pool      decoderPool
+	decoder   *decoder
+	pool      *decoderPool // begins with decoder
 	maxRecord int64
 }
 
@@ -97,16 +98,16 @@ type Deriver struct {
 // without derived tables, and values for a sink that takes bytes. A maxRecord of 0 means no limit.
 func NewDeriver(values *schema.Values, tap *tables.Tap, maxRecord int64) *Deriver {
 	if values == nil {
-		return &Deriver{maxRecord: maxRecord}
+		return &Deriver{nil, new(decoderPool), maxRecord}
 	}
-	return &Deriver{newDecoderPool(newDecoder(values.Decoder(false), tap, tracing.Scope{}, false)), maxRecord}
+	first := newDecoder(values.Decoder(false), tap, tracing.Scope{}, false)
+	return &Deriver{first, new(newDecoderPool(first)), maxRecord}
 }
 
 // Derive calls f with consecutive slices of a batch, which are valid during the call. It fetches schemas
 // and plans as needed.
 func (d *Deriver) Derive(ctx context.Context, all *sinks.Batch, f func(tables.Slice) error) error {
-	first := d.pool.first
-	return siftAll(ctx, first, all, d.maxRecord, maxSlice, func(s sifted) error { return f(s.slice(first)) })
+	return siftAll(ctx, d.decoder, all, d.maxRecord, maxSlice, func(s sifted) error { return f(s.slice(d.decoder)) })
 }
 
 // slice converts the slice that a decoder has returned last.

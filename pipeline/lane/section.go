@@ -44,5 +44,5 @@ func (d *Deriver) DeriveAll(ctx context.Context, sections []Section) error {
 		slice:     maxSlice,
 		maxRecord: d.maxRecord,
 		charge:    func(int64) {},
-	}, &d.pool, sources)
+	}, d.pool, sources)
 }
