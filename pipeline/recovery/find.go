@@ -48,8 +48,8 @@ func (a *Agent) find(ctx context.Context) (f found, err error) {
 	f.due, f.supposed = inTurns(partitions, due), inTurns(partitions, supposed)
 	if a.opt.Owners != nil {
 		f.due, f.supposed = a.inSequence(f, chains)
-	} else {
-		apartFrom(f.due, a.opt.Node, a.claimName)
+	} else if len(f.due) > 0 { // the earliest window stays first, because its records decide the types of new columns
+		apartFrom(f.due[1:], a.opt.Node, a.claimName)
 	}
 	return f, err
 }

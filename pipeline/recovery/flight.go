@@ -58,7 +58,7 @@ type flight struct {
 	// of an ordered sink agree on their lease.
 	lock    guard.LongLock
 	leases  map[string]*sharedLease
-	flying  []*leasedWindow // the earliest first
+	flying  []*leasedWindow // in the order of their leases
 	bad     map[record.Partition]bool
 	refused map[string]bool // topics
 	stopped bool            // a failure concerns all windows

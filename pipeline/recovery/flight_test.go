@@ -2,8 +2,10 @@ package recovery_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -137,4 +139,27 @@ func TestOrderedSinkHasOneLeaseForEachPartitionInFlight(t *testing.T) {
 		}
 		s.end(a)
 	})
+}
+
+func TestEveryAgentBeginsWithTheEarliestWindow(t *testing.T) {
+	for _, node := range []string{"a", "b", "c"} {
+		onSite(t, false, func(s *site) {
+			s.writeWhileAway(600, orders)
+			time.Sleep(time.Minute)
+			var commits atomic.Int32
+			s.table.Fault(func(ctx context.Context, op string) error {
+				if op == "commit" && commits.Add(1) > 1 {
+					return errors.New("only the first commit succeeds")
+				}
+				return nil
+			})
+			a := s.start(options{node: node, reader: true, lane: loadPerWindow})
+			time.Sleep(time.Minute)
+			if covered, _ := a.agent.Coverage(orders); covered.Len() != 50 || !covered.Covers(record.Span{To: 50}) {
+				t.Errorf("node %s has first written the offsets %v", node, covered)
+			}
+			s.table.Fault(nil)
+			s.end(a)
+		})
+	}
 }
