@@ -69,7 +69,7 @@ func TestRowsAreNotMaskedTwiceIfARollbackMayHaveUndoneOnlyALaterRebuild_Slow(t *
 		rollBack()
 
 		l.says(exit.Audit, "apply --yes", "cannot be masked again")
-		l.says(exit.Done, "apply --yes --allow-loss")
+		l.says(exit.Audit, "apply --yes --allow-loss", "No step is pending")
 		if got := l.values("email")[0]; got != hashed(address(0)) {
 			t.Errorf("the first row has %s", got)
 		}
