@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
@@ -15,12 +16,15 @@ import (
 // countedReads counts the reads of each data file. A small file needs one each time it is opened.
 type countedReads struct {
 	objstore.Bucket
+	mu    *sync.Mutex // guards reads while a command runs
 	reads map[string]int
 }
 
 func (b countedReads) ReadRange(ctx context.Context, key string, off, n int64) ([]byte, error) {
 	if strings.HasSuffix(key, ".parquet") {
+		b.mu.Lock()
 		b.reads[key]++
+		b.mu.Unlock()
 	}
 	return b.Bucket.ReadRange(ctx, key, off, n)
 }
@@ -35,7 +39,7 @@ func TestFilesAreReadOnceForAllPartitions(t *testing.T) {
 		}
 		l.write(l.sink(), batches...)
 	}
-	counted := countedReads{l.bucket, map[string]int{}}
+	counted := countedReads{l.bucket, new(sync.Mutex), map[string]int{}}
 	l.bucket = counted
 	// Each command reads a file for its index, and then for what the command needs.
 	reads := func(command string, most int, run func(*Sink)) {
