@@ -60,6 +60,7 @@ func TestTheDeadAreNoticedAndGoodbyesAreHeard(t *testing.T) {
 				t.Logf("of %d members one fell silent, noticed by all after %v", n-1, took)
 				r.net.Rejoin("n4")
 				r.within(20*time.Second, "its return", r.together)
+				time.Sleep(time.Minute) // the others must still refute what it has concluded while it was alone
 			}
 			if n > 2 {
 				r.stop("n3")
