@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"testing"
 	"time"
@@ -41,7 +42,7 @@ var accidents = []accident{
 	{name: "a table is dropped", sinks: []string{"postgres"}, kind: "unsound", class: damage, happen: then(executes("DROP TABLE hit"), audits(""))},
 	{name: "a wait misses a table", sinks: []string{"postgres"}, kind: "unsound", class: damage, happen: then(executes("DROP TABLE hit"), waits)},
 	{name: "a truncated replica gets new rows", sinks: []string{"postgres"}, kind: "rows_missing", class: damage,
-		prepare: func(l *damageLab) { l.options = ", keep: latest" }, happen: then(executes("TRUNCATE hit"), loadMore, plans, waits)},
+		prepare: func(l *damageLab) { l.options = ", keep: latest" }, happen: then(executes("TRUNCATE hit"), nodeAddsARow, plans, waits)},
 	{name: "a single load follows a truncate", sinks: []string{"postgres"}, kind: "rows_missing", class: damage, happen: then(executes("TRUNCATE hit"), loadsStrictly)},
 	{name: "an erasure misses a data file", sinks: lakes, kind: "unsound", class: damage, happen: then(deleteFile, erasesUntilAFinding)},
 	{name: "a row is doubled", sinks: []string{"postgres"}, kind: "rows_extra", class: damage, happen: then(executes(doubleRow), audits("--values")),
@@ -133,6 +134,17 @@ func truncateOldRows(l *damageLab) {
 
 func warnsInAnAudit(l *damageLab) {
 	l.run(exit.Done, "audit --values", "has no row that is older than raw")
+}
+
+// nodeAddsARow is loadMore without the inspection that ends a single load.
+func nodeAddsARow(l *damageLab) {
+	l.send(hit)
+	defer l.start(l.file)()
+	l.until("the node listens", func() bool { return l.node.Address() != "" })
+	l.until("the table has the row", func() bool {
+		_, metrics := l.get("/metrics")
+		return regexp.MustCompile(`(?m)^twg_sink_records_total\{.*\} 1$`).MatchString(metrics)
+	})
 }
 
 func plans(l *damageLab) { l.run(exit.Audit, "plan --check", "TRUNCATE") }
