@@ -33,7 +33,7 @@ type Status struct {
 	Dedup     *int           `json:"dedup_entries"`
 
 	Waiting  string            `json:"waiting,omitempty"` // what this node waits for, with the names of the nodes
-	Mend     string            `json:"mend,omitempty"`    // with no_quorum: the case, and the command that mends it
+	Mend     string            `json:"mend,omitempty"`    // with no_quorum, or a restore that needs an operator: the case, and the command that mends it
 	Alarms   []string          `json:"alarms,omitempty"`  // what needs an operator
 	Settings map[string]string `json:"settings,omitempty"`
 	Sum      *SumStatus        `json:"sum,omitempty"`
@@ -212,6 +212,7 @@ func (n *Node) status() (_ Status, failed []MemberStatus) {
 	if m.Kind != membership.Serve && (m.Kind != membership.Park || !v.Recovery) {
 		s.Waiting = m.Text
 	}
+	s.Mend = m.Mend
 	if s.State == "no_quorum" {
 		s.Mend = repairHint(v, append(n.prober.all(), peerStatus{hello: n.hello(), last: time.Now()}))
 	}
@@ -268,7 +269,7 @@ func (n *Node) unheard(members []MemberStatus) []MemberStatus {
 // stateOf is the state of the cluster in one word, as this node sees it.
 func stateOf(v membership.StartView, m membership.Action, s *Status, fresh bool) string {
 	switch {
-	case m.Kind == membership.Restore || m.Kind == membership.Claim && m.Incarnation > 1:
+	case m.Kind == membership.Restore || m.Kind == membership.Claim && m.Incarnation > 1 || m.Mend != "":
 		return "restoring"
 	case m.Kind == membership.Claim || m.Kind == membership.Bootstrap:
 		return "founding"

@@ -105,6 +105,7 @@ type Action struct {
 	Provisional bool              // Bootstrap: the cluster yields to any confirmed one
 	Incarnation uint64            // Claim, Bootstrap, Restore: the one to be founded or restored
 	Text        string            // what is waited for, or why this is done: names and addresses filled in, an answer to "what now?"
+	Mend        string            // Hold: why the cluster cannot be restored without an operator, and the command; empty if it can
 }
 
 // ActionKind is what an Action does. Each kind says whether Raft runs.

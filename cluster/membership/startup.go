@@ -340,16 +340,30 @@ func (v *StartView) restore() (Action, bool) {
 	_, may, text := v.mayFound()
 	switch silent := v.unproved(); {
 	case !s.Restore:
-		return Action{Kind: Hold, Text: "waiting for a node with state, " + before + " and restore is set to never: to restore anyway, stop this node and run twgd restore"}, true
+		wait := hold("waiting for a node with state, " + before + " and restore is set to never: to restore anyway, stop this node and run twgd restore")
+		if len(silent) == 0 || v.Asking >= v.FoundAfter {
+			wait.Mend = restoreAdvice(silent)
+		}
+		return wait, true
 	case len(silent) > 0 && v.Asking < v.FoundAfter:
 		return Action{Kind: Hold, Text: fmt.Sprintf("waiting for a node with state for up to %s, %s", v.FoundAfter, before)}, true
 	case len(silent) > 0:
 		return Action{Kind: Hold, Text: "waiting: " + before + ", and these voters may still have state: " + strings.Join(silent, ", ") +
-			"; start them; if they belong to another cluster, change cluster.name or cluster.backup.to; if their disks are lost, stop this node, run: twgd restore -c FILE --lost " + strings.Join(silent, ",") + ", and start it again"}, true
+			"; start them; if they belong to another cluster, change cluster.name or cluster.backup.to; if their disks are lost, stop this node, run: twgd restore -c FILE --lost " + strings.Join(silent, ",") + ", and start it again",
+			Mend: restoreAdvice(silent)}, true
 	case !may:
 		return Action{Kind: Hold, Text: text}, true
 	}
 	return Action{Kind: Claim, Incarnation: s.Latest + 1, Text: before + " and none of its voters has state: restoring as incarnation " + fmt.Sprint(s.Latest+1)}, true
+}
+
+// restoreAdvice tells the operator how to restore a cluster whose former voters are silent.
+func restoreAdvice(silent []string) string {
+	if len(silent) == 0 {
+		return "the cluster needs a restore: its voters have empty disks, and cluster.backup.restore is never; stop this node, run: twgd restore -c FILE, and start it again"
+	}
+	return "the cluster needs a restore: no answer from its former voters " + strings.Join(silent, ", ") +
+		"; start them, or if their disks are lost, stop this node, run: twgd restore -c FILE --lost " + strings.Join(silent, ",") + ", and start it again"
 }
 
 // unproved are the nodes in the list of voters, and the claimant, that have not answered with an
