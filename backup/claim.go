@@ -47,19 +47,11 @@ func (p *Place) Claim(ctx context.Context, incarnation uint64, c Claim) (stored 
 	if err != nil {
 		return Claim{}, false, err
 	}
-	for range attempts {
-		err = p.bucket.Create(ctx, p.key(claimName(incarnation)), body)
-		if err != nil && !errors.Is(err, objstore.ErrExists) && !errors.Is(err, objstore.ErrUnknown) {
-			break
-		}
-		// Read back even after a successful create, because what counts is what later readers see.
-		stored, rerr := p.claim(ctx, incarnation)
-		if !errors.Is(rerr, objstore.ErrNotFound) {
-			return stored, rerr == nil && stored.ServerID == c.ServerID, rerr
-		}
-		err = errors.Join(err, rerr)
+	stored, err = createOnce(ctx, p, claimName(incarnation), body, func() (Claim, error) { return p.claim(ctx, incarnation) })
+	if err != nil {
+		return Claim{}, false, fmt.Errorf("claiming incarnation %d of cluster %s: %w", incarnation, p.cluster, err)
 	}
-	return Claim{}, false, fmt.Errorf("claiming incarnation %d of cluster %s: %w", incarnation, p.cluster, err)
+	return stored, stored.ServerID == c.ServerID, nil
 }
 
 // Latest returns the greatest claimed incarnation and its claim. ok is false if there is none.

@@ -1,6 +1,6 @@
 // Package backup stores a cluster's replicated state outside the cluster: snapshots in containers,
-// the claims that number the cluster's incarnations, and the recorded voters. All are in one
-// [Place], a folder of an [objstore.Bucket].
+// the claims that number the cluster's incarnations, the recorded voters, and the seals of its
+// shutdowns. All are in one [Place], a folder of an [objstore.Bucket].
 //
 // The package does not know what a snapshot contains. The caller passes a function that reads and
 // verifies a whole snapshot. It is called before a backup gets its name, and before one is

@@ -16,10 +16,15 @@ const MaxLevel = len(lastOps) - 1
 // releases may word it differently.
 const levelPlainSums = 1
 
+// LevelSeals is the level from which the log may hold settings.Seal. A leader of an earlier release
+// would ignore it.
+const LevelSeals = 2
+
 // lastOps has, for each feature level, the highest operation code of each route.
 var lastOps = [...]map[byte]byte{
 	0: {RouteMembers: 10, RouteLease: 5, RouteSettings: 1, RouteDedup: 2},
 	1: {RouteMembers: 10, RouteLease: 5, RouteSettings: 1, RouteDedup: 2},
+	2: {RouteMembers: 10, RouteLease: 5, RouteSettings: 1, RouteDedup: 2},
 }
 
 var (

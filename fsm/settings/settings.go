@@ -183,6 +183,10 @@ const (
 	Share         = "recovery.share"         // what recovery may take of a node's throughput: above 0, at most 1
 	FeatureLevel  = "cluster.feature_level"  // which commands and formats the cluster uses: an integer that never decreases
 
+	// Seal is no setting of the operator's. It is not empty from a shutdown of the whole cluster until
+	// the next leader may continue.
+	Seal = "cluster.seal"
+
 	// Settle is the deprecated name of ReplaceAfter.
 	Settle = "cluster.settle"
 )
