@@ -155,6 +155,9 @@ type backupState struct {
 		last      *backup.Info
 		failed    string // why the last backup failed; empty: it did not
 		failures  int
+
+		seal         backup.Seal   // the newest one of the newest incarnation; see readSeal
+		unusableSeal backup.SealID // a seal whose backup cannot be restored
 	}
 	looked chan struct{} // closed after the first look
 	once   sync.Once
@@ -162,7 +165,7 @@ type backupState struct {
 
 func newBackupState(n *Node) *backupState {
 	s := &backupState{n: n, looked: make(chan struct{})}
-	s.mu.view.Restore = n.o.Backup.Restore == "auto"
+	s.mu.view.Restore = n.o.Backup.automatic()
 	return s
 }
 
@@ -179,7 +182,7 @@ func (s *backupState) run(ctx context.Context) error {
 	return nil
 }
 
-// look reads the newest claim and the list of voters.
+// look reads the newest claim, the list of voters and the newest seal.
 func (s *backupState) look(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, storeWithin)
 	defer cancel()
@@ -188,6 +191,10 @@ func (s *backupState) look(ctx context.Context) {
 	var note []string
 	if err == nil {
 		note, err = place.Note(ctx)
+	}
+	var seal backup.Seal
+	if err == nil {
+		seal, err = s.readSeal(ctx, incarnation)
 	}
 	s.once.Do(func() { close(s.looked) })
 	s.mu.Lock()
@@ -199,6 +206,7 @@ func (s *backupState) look(ctx context.Context) {
 	s.mu.view.Reached, s.mu.view.Error, s.mu.view.Note = true, "", note
 	if ok {
 		s.mu.view.Latest, s.mu.view.Claimant, s.mu.clusterID = incarnation, claim.ServerID, claim.ClusterID
+		s.mu.seal = seal
 	}
 }
 
@@ -206,6 +214,7 @@ func (s *backupState) view() *membership.StoreView {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	v := s.mu.view
+	v.Seal = sealState(s.mu.seal, s.mu.unusableSeal)
 	return &v
 }
 

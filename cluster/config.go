@@ -47,7 +47,7 @@ type BackupConfig struct {
 	Keep         int             `yaml:"keep" default:"24" min:"1" max:"100000" doc:"Number of most recent backups to keep."`
 	EncryptTo    []string        `yaml:"encrypt_to" form:"an age recipient, age1…" doc:"The age recipients to encrypt backups for. If empty, backups are unencrypted."`
 	IdentityFile string          `yaml:"identity_file" default:"" doc:"File with the age identities that decrypt backups during a restore."`
-	Restore      string          `yaml:"restore" auto:"auto, or never if backups are encrypted and identity_file is not set" enum:"auto|never" example:"#auto" doc:"Whether to restore automatically after the cluster has lost all its disks."`
+	Restore      string          `yaml:"restore" auto:"auto, or never if backups are encrypted and identity_file is not set" enum:"auto|sealed|never" example:"#auto" doc:"Whether to restore automatically after the cluster has lost all its disks. auto needs the former voters' ids; sealed also lets nodes with new ids restore after a graceful shutdown."`
 }
 
 const (
@@ -64,6 +64,9 @@ func (c *Config) Peers() bool { return len(c.Join) > 0 || c.Size > 1 }
 // unreadable reports whether this node cannot read its own backups: they are encrypted, and it has
 // no identity file.
 func (b *BackupConfig) unreadable() bool { return len(b.EncryptTo) > 0 && b.IdentityFile == "" }
+
+// automatic reports whether nodes may restore the cluster without twgd restore.
+func (b *BackupConfig) automatic() bool { return b.Restore == "auto" || b.Restore == restoreSealed }
 
 // Complete fills in the defaults that depend on other keys.
 func (c *Config) Complete(d *config.File) {
@@ -154,8 +157,8 @@ func (b *BackupConfig) check(d *config.File) {
 			d.Problem(path, config.Problem{Text: err.Error(), Found: d.Shown(path, r)})
 		}
 	}
-	if b.Restore == "auto" && b.unreadable() {
-		d.Problem("cluster.backup.restore", config.Problem{Text: "encrypted backups cannot be restored automatically: identity_file is missing", Found: config.Quote("auto"), Allowed: "never, or auto with an identity_file"})
+	if b.automatic() && b.unreadable() {
+		d.Problem("cluster.backup.restore", config.Problem{Text: "encrypted backups cannot be restored automatically: identity_file is missing", Found: config.Quote(b.Restore), Allowed: "never, or " + b.Restore + " with an identity_file"})
 	}
 }
 

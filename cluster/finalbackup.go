@@ -56,12 +56,12 @@ func (n *Node) backUpEarly(ctx context.Context, v membership.StartView) {
 	}
 	n.final.early = true
 	n.final.keep(n.current())
-	if err := n.storeFinal(ctx, v.Departure.Left-membership.LastGrace); err != nil {
+	if err := n.storeFinal(ctx, v.Departure.Left-membership.LastGrace, false); err != nil {
 		n.log.Warn("backup before shutdown failed; retrying", "error", err)
 	}
 }
 
-// backUpLast closes Raft, so that nothing more is committed, and then backs up the tables.
+// backUpLast closes Raft, so that nothing more is committed, and then backs up and seals the tables.
 func (n *Node) backUpLast(ctx context.Context, v membership.StartView) {
 	if n.backupState == nil || !v.OwesBackup() {
 		return
@@ -69,18 +69,23 @@ func (n *Node) backUpLast(ctx context.Context, v membership.StartView) {
 	deadline := time.Now().Add(v.Departure.Left - finalMargin)
 	n.final.keep(n.current())
 	n.closeReplica()
-	if err := n.storeFinal(ctx, time.Until(deadline)); err != nil {
+	if err := n.storeFinal(ctx, time.Until(deadline), true); err != nil {
 		n.log.Error("final backup failed", "error", err)
 		n.final.err = fmt.Errorf("the final backup failed: %w; keep %s, which may have the only copy of the latest cluster state, "+
 			"and check cluster.backup.to and node.shutdown_grace", err, n.raftDir())
 	}
 }
 
-func (n *Node) storeFinal(ctx context.Context, within time.Duration) (err error) {
+// storeFinal backs up the kept tables, with a few attempts. If Raft is closed, it also stores their seal.
+func (n *Node) storeFinal(ctx context.Context, within time.Duration, closed bool) error {
 	ctx, cancel := context.WithTimeout(ctx, max(within, finalMargin))
 	defer cancel()
 	for attempt := 1; ; attempt++ {
-		if err = n.storeKept(ctx); err == nil || attempt == finalAttempts {
+		final, err := n.storeKept(ctx)
+		if err == nil && closed {
+			err = n.storeSeal(ctx, final)
+		}
+		if err == nil || attempt == finalAttempts {
 			return err
 		}
 		if retry.Sleep(ctx, finalPause) != nil {
@@ -89,32 +94,36 @@ func (n *Node) storeFinal(ctx context.Context, within time.Duration) (err error)
 	}
 }
 
-// storeKept backs up the kept tables, unless the store already has them or something newer.
-func (n *Node) storeKept(ctx context.Context) error {
+// storeKept backs up the kept tables, unless the store already has them or something newer. It
+// returns the backup that covers them, which has no name if there was nothing to back up.
+func (n *Node) storeKept(ctx context.Context) (backup.Info, error) {
 	if n.final.tables == nil {
-		return nil
+		return backup.Info{}, nil
 	}
 	facts := tables{n.final.tables}.facts()
 	if facts.ClusterID == (members.ClusterID{}) {
-		return nil // nothing was applied
+		return backup.Info{}, nil // nothing was applied
 	}
 	index, write := n.final.tables.Export()
 	covers := func(b backup.Info) bool {
 		return b.Incarnation > facts.Incarnation || b.Incarnation == facts.Incarnation && b.Index >= index
 	}
 	if last := n.backupState.newest(); last != nil && covers(*last) {
-		return nil
+		return *last, nil
 	}
 	stored, err := n.o.Backups.List(ctx)
-	if err != nil || slices.ContainsFunc(stored, func(b backup.Info) bool { return covers(b) && intact(ctx, n.o.Backups, b) }) {
-		return err
+	if err != nil {
+		return backup.Info{}, err
+	}
+	if i := slices.IndexFunc(stored, func(b backup.Info) bool { return covers(b) && intact(ctx, n.o.Backups, b) }); i >= 0 {
+		return stored[i], nil
 	}
 	info, err := n.upload(ctx, backup.Meta{Incarnation: facts.Incarnation, Index: index, Term: n.final.term, Time: time.Now()}, write)
 	n.backupState.done(info, err)
 	if err == nil {
 		n.log.Info("final backup completed", "backup", info.Name, "index", info.Index, "bytes", info.Size)
 	}
-	return err
+	return info, err
 }
 
 func (n *Node) upload(ctx context.Context, meta backup.Meta, write func(io.Writer) error) (backup.Info, error) {

@@ -141,7 +141,7 @@ func (l *leader) round(ctx context.Context, st quorum.State) bool {
 }
 
 // install opens the leader: from then on it gives out leases. First the log must hold the facts of
-// the cluster, this incarnation, the fencing epoch and the settings.
+// the cluster, this incarnation, the fencing epoch and the settings, and no seal.
 func (l *leader) install(ctx context.Context) bool {
 	if err := l.writeClusterFacts(ctx); err != nil {
 		if ctx.Err() == nil {
@@ -156,6 +156,9 @@ func (l *leader) install(ctx context.Context) bool {
 
 func (l *leader) writeClusterFacts(ctx context.Context) error {
 	if err := l.writeFounding(ctx); err != nil {
+		return err
+	}
+	if err := l.unseal(ctx); err != nil {
 		return err
 	}
 	incarnation := l.tables.facts().Incarnation
@@ -230,7 +233,7 @@ func (l *leader) command(ctx context.Context, c members.Command) bool {
 
 // look puts together what the leader knows now, and returns it with the step that is due.
 func (l *leader) look(st quorum.State) (membership.View, membership.Step) {
-	in := l.leaderView(st)
+	in, owesSeal := l.leaderView(st), l.owesSeal()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	in.Proposing = l.configSpreads(in)
@@ -240,6 +243,7 @@ func (l *leader) look(st quorum.State) (membership.View, membership.Step) {
 		}
 	}
 	l.mu.view = l.mu.watch.View(l.now(), in)
+	l.mu.view.OwesSeal = owesSeal
 	l.forgetSilent(in.Servers)
 	l.mu.summary = summarize(l.mu.view, l.mu.heard, failedWorkers(l.mu.view, in.Rows), l.processes(in.Rows), l.mu.summary)
 	return l.mu.view, membership.NextVoterChange(l.mu.view)

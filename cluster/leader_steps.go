@@ -74,6 +74,8 @@ func (l *leader) performStep(ctx context.Context, v membership.View, s membershi
 		return l.command(ctx, members.Command{Op: members.OpGrant, ID: s.ID, Mark: l.markOf(s.ID)}), nil
 	case membership.Refuse:
 		return l.command(ctx, members.Command{Op: members.OpRefuse, ID: s.ID, Mark: l.markOf(s.ID)}), nil
+	case membership.Seal:
+		return true, l.commitSeal(ctx)
 	case membership.MarkRemoved:
 		return l.command(ctx, members.Command{Op: members.OpMarkRemoved, ID: s.ID}), nil
 	}
@@ -271,6 +273,7 @@ func (l *leader) answer(c checkIn) answer {
 		a.Granted, a.Refused, a.Removed = t.Members.Standing(c.ID)
 		a.Leases, a.Dedup = t.Leases.Len(), t.Dedup.Query(nil)
 	})
+	delete(a.Settings, settings.Seal)
 	if a.Settings[settings.FailoverAfter] == "" { // the status and twgd tune show the default that is in force
 		a.Settings[settings.FailoverAfter] = l.failoverAfter().String()
 	}

@@ -118,9 +118,11 @@ func (l *leader) expireOutdated() {
 	l.alarms.keep("leader outdated ", keys...)
 }
 
-// warnOfLevel raises an alarm if the leader was downgraded after the level was raised.
+// warnOfLevel raises an alarm if the leader was downgraded after the level was raised, or if a
+// setting needs a higher level.
 func (n *Node) warnOfLevel(a *answer) {
 	active := settings.LevelOf(a.Settings)
+	n.warnOfSealing(active)
 	if a.Level >= active {
 		n.alarms.clear("level")
 		return

@@ -132,6 +132,8 @@ func (n *Node) do(life context.Context, v membership.StartView, m membership.Act
 		}
 	case membership.Claim:
 		n.claim(life, m)
+	case membership.TakeSeal:
+		n.takeSeal(life, m)
 	case membership.Bootstrap:
 		return n.found(life, m)
 	case membership.Restore:

@@ -151,7 +151,7 @@ func New(o Options) (*Node, error) {
 		n.diskFailed(err, begun)
 	}
 	n.mu.stateAtStart = n.mu.hasState
-	if n.mu.hasState && o.Backups != nil && o.Backup.Restore == "auto" {
+	if n.mu.hasState && o.Backups != nil && o.Backup.automatic() {
 		n.log.Info("local state exists; skipping the restore from backup", "node", n.mu.id)
 	}
 	if err := n.listen(); err != nil {

@@ -78,13 +78,23 @@ type Answer struct {
 
 // StoreView is what is known of the backup store.
 type StoreView struct {
-	Reached  bool     // was read by this process; what follows is the newest reading
-	Error    string   // why not
-	Latest   uint64   // newest claimed incarnation; 0: none
-	Claimant string   // server id in that claim
-	Note     []string // names in the voters note: they may be too many, never too few
-	Restore  bool     // restore: auto
+	Reached  bool      // was read by this process; what follows is the newest reading
+	Error    string    // why not
+	Latest   uint64    // newest claimed incarnation; 0: none
+	Claimant string    // server id in that claim
+	Note     []string  // names in the voters note: they may be too many, never too few
+	Restore  bool      // restore: auto or sealed
+	Seal     SealState // of incarnation Latest; always NoSeal without restore: sealed
 }
+
+// SealState is what the last graceful shutdown of the whole cluster has left in the store.
+type SealState uint8
+
+const (
+	NoSeal    SealState = iota // there is none, its backup is unusable, or the cluster has resumed from its disks
+	SealOpen                   // the cluster has not continued since the backup that the seal names
+	SealTaken                  // it was claimed for a restore, so the former voters can never continue
+)
 
 // Departure is how far this process is with stopping; zero while it stays.
 type Departure struct {
@@ -128,10 +138,11 @@ const (
 	Resume                      // the leave was refused: announce Stays again
 	StopNow                     // close the transport, stop Raft; the process ends when ingest has drained
 	StopDrop                    // the same, and drop the state: this node has left the cluster
+	TakeSeal                    // verify the backup that the open seal names, claim the seal for a restore, ask again
 )
 
 var actionNames = [...]string{"hold", "serve", "park", "join", "claim", "bootstrap", "restore", "confirm", "yield", "renew", "stay out",
-	"conflict", "force", "resume", "stop", "stop and drop"}
+	"conflict", "force", "resume", "stop", "stop and drop", "take seal"}
 
 func (k ActionKind) String() string { return actionNames[min(int(k), len(actionNames)-1)] }
 

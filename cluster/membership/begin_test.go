@@ -91,6 +91,7 @@ func (b *beginning) line(fields []string) error {
 		b.leader(arg(1), w)
 	case "store":
 		v.Store = &StoreView{Reached: !w.is("away"), Latest: uint64(w.num("latest", 0)), Claimant: w["claimant"], Restore: !w.is("never"), Error: "503"}
+		v.Store.Seal = map[string]SealState{"open": SealOpen, "taken": SealTaken}[w["seal"]]
 		if w["note"] != "" {
 			v.Store.Note = strings.Split(w["note"], ",")
 		}
@@ -150,6 +151,9 @@ func wrote(m Action) string {
 	}
 	if m.Provisional {
 		out += " provisional"
+	}
+	if m.Mend != "" {
+		out += " for the operator"
 	}
 	return out
 }

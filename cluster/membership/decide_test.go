@@ -34,6 +34,9 @@ func (s *stage) line(text string) error {
 	case "promotion-failed":
 		s.view.NoPromotion = true
 		return nil
+	case "owes-seal", "sealed":
+		s.view.OwesSeal = words[0] == "owes-seal"
+		return nil
 	case "gone":
 		s.view.Nodes = slices.DeleteFunc(s.view.Nodes, func(n Node) bool { return n.ID == id(words[1]) })
 		return nil

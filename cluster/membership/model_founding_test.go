@@ -27,6 +27,9 @@ type machines struct {
 	n                int8
 	wipes, stops     uint8
 	cuts             uint8
+	sealed           bool // restore: sealed
+	seals            [2]sealModel
+	unsaved          uint8 // foundings with an acknowledged change that the final backup lacks; only with sealed
 }
 
 type foundingModel struct {
@@ -37,7 +40,10 @@ type foundingModel struct {
 }
 
 // believing takes a rule away.
-type believing struct{ silenceProves, neverYields, forgetful bool }
+type believing struct {
+	silenceProves, neverYields, forgetful                  bool
+	resumesUnclaimed, restoresUnclaimed, sealsWhileServing bool
+}
 
 func (m *machines) conn(a, b int) bool { return a == b || !m.alone || a != 0 && b != 0 }
 func (m *machines) id(i int) string    { return fmt.Sprintf("n%d~%d", i+1, m.diskID[i]) }
@@ -77,7 +83,9 @@ func (m *machines) view(i int, b believing) StartView {
 		}
 		if l := m.leads(k, i); l >= 0 {
 			v.Leading = l == i
-			v.Leader = &Answer{ID: m.id(l), Facts: v.Facts, Role: Role(2 * one(has(m.founded[k].voters, i)))}
+			if m.serves(k, l, b) {
+				v.Leader = &Answer{ID: m.id(l), Facts: v.Facts, Role: Role(2 * one(has(m.founded[k].voters, i)))}
+			}
 		}
 	}
 	for j := range 3 {
@@ -86,7 +94,7 @@ func (m *machines) view(i int, b believing) StartView {
 		}
 	}
 	if m.store {
-		v.Store = &StoreView{Reached: true, Latest: m.latest, Restore: true}
+		v.Store = &StoreView{Reached: true, Latest: m.latest, Restore: true, Seal: m.sealState(b)}
 		if m.latest > 0 {
 			v.Store.Claimant = fmt.Sprintf("n%d~%d", m.claimant+1, m.author)
 		}
@@ -122,8 +130,10 @@ func (m *machines) act(i int, b believing) (move Action, changed bool) {
 	switch move.Kind {
 	case Join:
 		m.join(i, move.ClusterID[0], b)
+	case TakeSeal:
+		m.takeSeal()
 	case Claim:
-		if m.lives(m.latest) && m.latest > 0 {
+		if m.lives(m.latest) && m.latest > 0 && m.sealState(believing{}) != SealTaken {
 			panic(broken{"R11: a restore is claimed while a quorum of disks exists"})
 		}
 		if m.latest == move.Incarnation-1 {
@@ -167,7 +177,7 @@ func (m *machines) begin(i int, f foundingModel) {
 func (m *machines) join(i int, id byte, b believing) {
 	for k := m.n - 1; k >= 0; k-- {
 		f := &m.founded[k]
-		if l := m.leads(k, i); f.id != id || l < 0 {
+		if l := m.leads(k, i); f.id != id || l < 0 || !m.serves(k, l, b) {
 			continue
 		}
 		m.disk[i] = k
@@ -217,6 +227,9 @@ func (m *machines) nexts(b believing, see func(string, machines)) {
 				see(name+": "+move.Kind.String()+" "+move.Text, n)
 			}
 			m.happens(i, name, see)
+			if m.sealed {
+				m.sealing(i, name, b, see)
+			}
 		}
 	}
 	n := *m
@@ -232,7 +245,7 @@ func (m *machines) happens(i int, name string, see func(string, machines)) {
 	n := *m
 	if n.stops > 0 {
 		n.stops--
-		n.up, n.waited = n.up&^bit(i), n.waited&^bit(i)
+		n.endProcess(i)
 		see(name+" stops", n)
 	}
 	if n = *m; !has(n.waited, i) {
@@ -261,6 +274,8 @@ func (m *machines) wrong(b believing) string {
 		return "R10: two clusters stay serving in sight of each other or of one store"
 	case m.up == 7 && !m.alone && m.waited == 7 && m.disk == [3]int8{-1, -1, -1} && !m.moves(b):
 		return "all are up, empty and have waited, and none founds"
+	case m.waitsDespiteSeal(b):
+		return "an empty machine waits, although there is a seal and no leader"
 	}
 	return ""
 }

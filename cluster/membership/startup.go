@@ -64,6 +64,7 @@ var emptyRows = []row{
 	(*StartView).twin,
 	(*StartView).resumeClaim,
 	(*StartView).recoverOnly,
+	(*StartView).restoreSealed,
 	(*StartView).join,
 	(*StartView).neverFound,
 	(*StartView).needStore,
@@ -91,6 +92,8 @@ func (v *StartView) outlived() (Action, bool) {
 		return Action{Kind: Renew, Text: fmt.Sprintf("removed: %s leads incarnation %d, but the local state is from incarnation %d", v.Leader.ID, v.Leader.Facts.Incarnation, mine)}, true
 	case v.Store != nil && v.Store.Reached && v.Store.Latest > mine && v.Store.Claimant != v.Me:
 		return Action{Kind: Renew, Text: fmt.Sprintf("removed: %s has claimed incarnation %d in the backup store, but the local state is from incarnation %d", v.Store.Claimant, v.Store.Latest, mine)}, true
+	case v.Store != nil && v.Store.Latest == mine && v.Store.Seal == SealTaken:
+		return Action{Kind: Renew, Text: fmt.Sprintf("removed: another node is restoring the final backup of incarnation %d, which has all of the local state", mine)}, true
 	}
 	return no()
 }
@@ -265,6 +268,23 @@ func (v *StartView) resumeClaim() (Action, bool) {
 	return Action{Kind: Restore, Incarnation: s.Latest, Text: fmt.Sprintf("restoring from backup as incarnation %d", s.Latest)}, true
 }
 
+// restoreSealed restores a cluster that has left a seal. The store decides between all nodes that
+// try, so none has to answer. Former voters that are returning get found_after to resume first.
+func (v *StartView) restoreSealed() (Action, bool) {
+	s := v.Store
+	if s == nil || s.Seal == NoSeal || v.Joining {
+		return no()
+	}
+	if s.Seal == SealTaken {
+		return Action{Kind: Claim, Incarnation: s.Latest + 1, Text: fmt.Sprintf("the seal of incarnation %d is claimed: restoring as incarnation %d", s.Latest, s.Latest+1)}, true
+	}
+	led := v.Leader != nil || slices.ContainsFunc(v.Peers, func(p Peer) bool { return p.Leads })
+	if v.founder() != nil && (led || v.Asking < v.FoundAfter) {
+		return no()
+	}
+	return Action{Kind: TakeSeal, Text: fmt.Sprintf("incarnation %d was shut down and sealed: claiming its final backup", s.Latest)}, true
+}
+
 func (v *StartView) join() (Action, bool) {
 	p := v.founder()
 	if p == nil {
@@ -339,6 +359,8 @@ func (v *StartView) restore() (Action, bool) {
 	before := fmt.Sprintf("incarnation %d was claimed by %s", s.Latest, s.Claimant)
 	_, may, text := v.mayFound()
 	switch silent := v.unproved(); {
+	case slices.ContainsFunc(v.Peers, func(p Peer) bool { return p.ID == s.Claimant }):
+		return hold("waiting: " + before + ", which is running and about to continue"), true
 	case !s.Restore:
 		wait := hold("waiting for a node with state, " + before + " and restore is set to never: to restore anyway, stop this node and run twgd restore")
 		if len(silent) == 0 || v.Asking >= v.FoundAfter {

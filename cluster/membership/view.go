@@ -22,6 +22,7 @@ type View struct {
 	Busy         bool          // a proposal of mine is not applied yet, or nothing of my term is committed
 	NoPromotion  bool          // a promotion has just failed, so a stopping voter must not wait for one
 	Unheard      bool          // the term has just begun, and a member without a role has not checked in yet
+	OwesSeal     bool          // the log must be sealed before the whole cluster stops, and is not yet
 	Nodes        []Node        // in any order, each id once; Me among them
 }
 
@@ -101,7 +102,7 @@ func (r Role) String() string { return [...]string{"none", "nonvoter", "voter"}[
 // Step is one thing for the leader to do. One is under way at a time.
 type Step struct {
 	Kind Kind
-	ID   string // of the node it is about; empty for Rest and Stop, and for Wait unless a node is waited for
+	ID   string // of the node it is about; empty for Rest, Seal and Stop, and for Wait unless a node is waited for
 	Rule string // the rule that asked for it: "3b"
 	Why  string // a sentence for the log, with names
 
@@ -125,9 +126,10 @@ const (
 	Remove                  // configuration: a nonvoter goes
 	MarkRemoved             // members command: ID has left the cluster and is in no configuration any more
 	Stop                    // the leader may stop: it is the last, once those it granted are gone or 3 s have passed
+	Seal                    // settings command: no later leader may continue without a claim in the backup store
 )
 
-var kindNames = [...]string{"rest", "wait", "hand over", "clear", "grant", "refuse", "add nonvoter", "promote", "demote", "remove", "mark removed", "stop"}
+var kindNames = [...]string{"rest", "wait", "hand over", "clear", "grant", "refuse", "add nonvoter", "promote", "demote", "remove", "mark removed", "stop", "seal"}
 
 func (k Kind) String() string {
 	if int(k) < len(kindNames) {

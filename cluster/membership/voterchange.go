@@ -213,7 +213,7 @@ func (s *voters) grantVoter() (Step, bool) {
 }
 
 // endTogether lets all nodes stop, if none stays. No voter is demoted, so any majority of them
-// brings the cluster back.
+// brings the cluster back. The seal comes before the grants, while a majority can still commit it.
 func (s *voters) endTogether() (Step, bool) {
 	if s.staying > 0 || s.any(candidate) || s.any(s.couldServe) {
 		return pass()
@@ -223,6 +223,9 @@ func (s *voters) endTogether() (Step, bool) {
 	}
 	if n := s.best(func(n *Node) bool { return waitsForLeave(n) && n.Leaving }); n != nil {
 		return step(Refuse, n, "%s cannot leave permanently: no other node would remain")
+	}
+	if s.OwesSeal {
+		return Step{Kind: Seal, Why: "the whole cluster is shutting down, so its log is sealed"}, true
 	}
 	if n := s.highest(func(n *Node) bool { return waitsForLeave(n) && n != s.me }); n != nil {
 		return step(Grant, n, "%s may stop: the whole cluster is shutting down")
