@@ -153,6 +153,19 @@ func (s *streamNodes) send(ctx context.Context, action string) (r node.StreamRep
 // syncCounts ignores errors, because nodes also do this periodically.
 func (s *streamNodes) syncCounts(ctx context.Context) { _, _ = s.send(ctx, node.ActionSync) }
 
+// silences implements rollout.Local.Silences. It ignores errors, because they only make an apply wait for the full time.
+func (s *streamNodes) silences(ctx context.Context, ids []string) (silences map[string]time.Duration) {
+	c, err := admin.Dial(ctx, s.dataDir)
+	if err != nil {
+		return nil
+	}
+	body, err := c.Call(ctx, node.SilencesCommand, ids, nil)
+	if err != nil || json.Unmarshal(body, &silences) != nil {
+		return nil
+	}
+	return silences
+}
+
 // announce tells the nodes what a command has stored. It ignores errors, because nodes also poll the store.
 func (s *streamNodes) announce(ctx context.Context, action string) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
@@ -162,7 +175,7 @@ func (s *streamNodes) announce(ctx context.Context, action string) {
 
 // local returns the functions of a rollout.Local that all commands need.
 func (s *streamNodes) local(othersStopped bool) rollout.Local {
-	return rollout.Local{Agree: s.checkQueries, SyncCounts: s.syncCounts, Reach: func(ctx context.Context, restart bool) error {
+	return rollout.Local{Agree: s.checkQueries, SyncCounts: s.syncCounts, Silences: s.silences, Reach: func(ctx context.Context, restart bool) error {
 		action := node.ActionPing
 		if restart {
 			action = node.ActionReopen

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/nodeconfig"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/rollout"
@@ -168,6 +169,7 @@ func (n *Node) localFor(c *pipeline.Config, digest string) rollout.Local {
 			}
 			return err
 		},
+		Silences:   func(_ context.Context, ids []string) map[string]time.Duration { return n.part.silences(ids) },
 		Reload:     func(context.Context) error { return n.reloadTo(c.Name, digest) },
 		SyncCounts: n.taskNodes(c.Name, "").SyncCounts,
 		Blocked:    func(context.Context, []string) string { return "" }, // a fill ends when it makes no progress

@@ -39,6 +39,7 @@ func (n *Node) commands() []admin.Command {
 		}},
 		{Name: ListenersCommand, Reads: true, Handle: n.listeners},
 		{Name: FilesCommand, Handle: n.allFiles},
+		{Name: SilencesCommand, Reads: true, Handle: n.handleSilences},
 		{Name: StreamCommand, Handle: n.relayAction},
 		{Name: "reload", Handle: func(context.Context, json.RawMessage, func(any)) (any, error) {
 			result, err := n.Reload(n.options.Load)

@@ -54,7 +54,14 @@ func (a *Apply) Run(ctx context.Context) (err error) {
 	if err := a.Check(ctx); err != nil {
 		return err
 	}
-	if err := a.each(func(s *Stream) error { return a.confirm(ctx, s, requests[s]) }); err != nil {
+	wasRunning := map[*Stream]bool{}
+	for _, s := range a.Streams {
+		wasRunning[s] = s.running()
+	}
+	if err := a.together(ctx, (*Stream).callToApply); err != nil {
+		return err
+	}
+	if err := a.each(func(s *Stream) error { return a.confirm(ctx, s, requests[s], wasRunning[s]) }); err != nil {
 		return err
 	}
 	err = a.each(func(s *Stream) error {
@@ -77,12 +84,18 @@ func (a *Apply) each(f func(*Stream) error) error {
 	return nil
 }
 
-// confirm compares the files of a stream's nodes, and plans again if the plan may be outdated.
-func (a *Apply) confirm(ctx context.Context, s *Stream, q *control.Request) error {
-	wasRunning := s.running()
-	if err := s.callToApply(ctx); err != nil {
-		return err
-	}
+// together is each for a step that waits for the nodes. It runs concurrently, so that the waits of the streams overlap.
+func (a *Apply) together(ctx context.Context, f func(*Stream, context.Context) error) error {
+	return guard.ForEach(ctx, max(len(a.Streams), 1), a.Streams, func(ctx context.Context, s *Stream) error {
+		if err := f(s, ctx); err != nil {
+			return fmt.Errorf("stream %s: %w", s.Config.DisplayName(), err)
+		}
+		return nil
+	})
+}
+
+// confirm follows the call of a stream's nodes, and plans again if the plan may be outdated. wasRunning is what the plan has assumed.
+func (a *Apply) confirm(ctx context.Context, s *Stream, q *control.Request, wasRunning bool) error {
 	if !a.NoWait {
 		if err := s.checkFolders(); err != nil {
 			return err
@@ -125,8 +138,7 @@ func (a *Apply) execute(ctx context.Context) error {
 		if err := a.Reload(ctx); err != nil {
 			return err
 		}
-		// The streams wait together for nodes that do not answer.
-		return guard.ForEach(ctx, max(len(a.Streams), 1), a.Streams, func(ctx context.Context, s *Stream) error { return s.reload(ctx) })
+		return a.together(ctx, (*Stream).reload)
 	})
 	if err != nil || slices.ContainsFunc(plans, (*change.Plan).Preliminary) {
 		return err

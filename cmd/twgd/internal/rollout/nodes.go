@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -25,9 +26,37 @@ const (
 	writeCheck = 6 * time.Second
 )
 
-// await waits until the presence of each node has done what an entry asks for. A node that does not is absent, and is not
-// waited for again unless it answers. Once it has answered, it gets restartTime more.
-func (s *Stream) await(ctx context.Context, entry int64, stored time.Time, what string, done func(control.Presence) bool) error {
+// order is what an entry of the control log asks of the nodes.
+type order struct {
+	entry  int64
+	stored time.Time
+	what   string // a verb phrase, for messages
+	done   func(control.Presence) bool
+	// silent has, by presence, the time since which the cluster has not heard from a process. It may be nil.
+	silent map[string]time.Time
+}
+
+// deadline returns when the wait for a process ends. One that has answered gets restartTime more. For the others,
+// silence before the order counts toward answerTime.
+func (o order) deadline(id string, answered bool, answerTime time.Duration) time.Time {
+	since, silent := o.silent[id]
+	switch {
+	case answered:
+		return o.stored.Add(answerTime + restartTime)
+	case silent && since.Before(o.stored):
+		return since.Add(answerTime)
+	}
+	return o.stored.Add(answerTime)
+}
+
+// missedBy returns the note about a node that has not followed the order.
+func (o order) missedBy(node string) string {
+	return fmt.Sprintf("node %s did not %s in time; if it returns with other files, update them", node, o.what)
+}
+
+// await waits until the presence of each node has followed an order. A node that does not is absent, and is not
+// waited for again unless it answers.
+func (s *Stream) await(ctx context.Context, o order) error {
 	waking, stop := context.WithCancel(ctx) // an unreachable member would delay it
 	var woken sync.WaitGroup
 	defer woken.Wait()
@@ -35,7 +64,7 @@ func (s *Stream) await(ctx context.Context, entry int64, stored time.Time, what 
 	woken.Go(func() { s.Local.SyncCounts(waking) })
 	answered := map[string]bool{}
 	for pause := 20 * time.Millisecond; ; pause = min(pause*3/2, time.Second) {
-		waited := time.Since(stored)
+		now := time.Now()
 		all, err := s.store.Presences(ctx)
 		if err != nil {
 			return err
@@ -43,22 +72,22 @@ func (s *Stream) await(ctx context.Context, entry int64, stored time.Time, what 
 		s.present = nil
 		var awaited []string
 		for _, p := range all {
-			answered[p.ID] = answered[p.ID] || p.Seen >= entry
+			answered[p.ID] = answered[p.ID] || p.Seen >= o.entry
 			switch {
-			case done(p):
+			case o.done(p):
 				s.present = append(s.present, p)
 			case p.Seen < s.absent[p.ID]:
-			case waited < s.store.AnswerTime(), answered[p.ID] && waited < s.store.AnswerTime()+restartTime:
+			case now.Before(o.deadline(p.ID, answered[p.ID], s.store.AnswerTime())):
 				awaited = append(awaited, p.ID) // a later process of its node may have answered or stopped
 			default:
-				s.absent[p.ID] = entry + 1
-				s.note("node %s did not %s in time; if it returns with other files, update them", p.Node, what)
+				s.absent[p.ID] = o.entry + 1
+				s.note("%s", o.missedBy(p.Node))
 			}
 		}
 		if len(awaited) == 0 {
 			return nil
 		}
-		s.tell(fmt.Sprintf("waiting for %s to %s; a process that was killed or is silent is left out after %v", strings.Join(awaited, ", "), what, s.store.AnswerTime()))
+		s.tell(fmt.Sprintf("waiting for %s to %s; a process that was killed or is silent is left out after %v", strings.Join(awaited, ", "), o.what, s.store.AnswerTime()))
 		if err := retry.Sleep(ctx, pause); err != nil {
 			return err
 		}
@@ -66,20 +95,58 @@ func (s *Stream) await(ctx context.Context, entry int64, stored time.Time, what 
 }
 
 func (s *Stream) note(format string, args ...any) {
-	if text := "stream " + s.Config.DisplayName() + ": " + fmt.Sprintf(format, args...); !slices.Contains(s.Notes, text) {
+	text := s.withName(fmt.Sprintf(format, args...))
+	if !slices.Contains(s.Notes, text) {
 		s.Notes = append(s.Notes, text)
 	}
 }
 
+func (s *Stream) withName(note string) string {
+	return "stream " + s.Config.DisplayName() + ": " + note
+}
+
 // Call finds out which nodes are running, and refuses if check fails for one. It needs the hold.
+//
+// It does not wait for an answer from a node that the cluster has long missed. Such a node may only be cut off from its
+// peers, and still write. Call therefore fences it at once, and checks it too if it answers before the fence has taken effect.
 func (s *Stream) Call(ctx context.Context, check func(control.Presence) error) error {
 	if !s.Followed() {
 		if err := cmp.Or(s.Local.Reach(ctx, false), s.checkOlderStopped(ctx)); err != nil || !s.shared() {
 			return err
 		}
 	}
+	silent, err := s.silentSince(ctx)
+	if err != nil {
+		return err
+	}
 	entry := s.hold.State.Number
-	if err := s.await(ctx, entry, s.hold.Taken, "answer", func(p control.Presence) bool { return p.Seen >= entry }); err != nil {
+	call := order{entry: entry, stored: s.hold.Taken, what: "answer", silent: silent, done: func(p control.Presence) bool { return p.Seen >= entry }}
+	if err := s.checkAnswers(ctx, call, check); err != nil {
+		return err
+	}
+	if len(s.absent) == 0 || time.Since(call.stored) >= s.store.AnswerTime() { // each node has had the full time to answer
+		return nil
+	}
+	skipped := maps.Clone(s.absent)
+	if err := s.Restart(ctx); err != nil {
+		return err
+	}
+	call.stored = time.Now()
+	call.silent = nil
+	if err := s.checkAnswers(ctx, call, check); err != nil {
+		return err
+	}
+	for _, p := range s.present {
+		if skipped[p.ID] > 0 {
+			s.Notes = slices.DeleteFunc(s.Notes, func(note string) bool { return note == s.withName(call.missedBy(p.Node)) })
+		}
+	}
+	return nil
+}
+
+// checkAnswers awaits an order, and refuses if check fails for a node that has followed it.
+func (s *Stream) checkAnswers(ctx context.Context, o order, check func(control.Presence) error) error {
+	if err := s.await(ctx, o); err != nil {
 		return err
 	}
 	for _, p := range s.present {
@@ -88,6 +155,28 @@ func (s *Stream) Call(ctx context.Context, check func(control.Presence) error) e
 		}
 	}
 	return nil
+}
+
+// silentSince returns, by presence, the time since which the local node's cluster has not heard from a member.
+func (s *Stream) silentSince(ctx context.Context) (map[string]time.Time, error) {
+	all, err := s.store.Presences(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var members []string
+	for _, p := range all {
+		if p.Member {
+			members = append(members, p.ID)
+		}
+	}
+	if len(members) == 0 {
+		return nil, nil
+	}
+	since := map[string]time.Time{}
+	for id, silence := range s.Local.Silences(ctx, members) {
+		since[id] = time.Now().Add(-silence)
+	}
+	return since, nil
 }
 
 // checkOlderStopped refuses --others-stopped while a node of an older release is storing records out of reach.
@@ -128,9 +217,9 @@ func (s *Stream) reload(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = s.await(ctx, state.Number, time.Now(), "load the files", func(p control.Presence) bool {
+	err = s.await(ctx, order{entry: state.Number, stored: time.Now(), what: "load the files", done: func(p control.Presence) bool {
 		return p.Seen >= state.Number && (!state.Request.Reload || p.Files.Digest() != state.Confirmed || p.Loaded.Digest() == state.Confirmed) // agree judges the rest
-	})
+	}})
 	if err != nil || len(s.absent) == 0 {
 		return err
 	}
@@ -148,7 +237,8 @@ func (s *Stream) Restart(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := s.await(ctx, state.Restart, time.Now(), "restart the stream", func(p control.Presence) bool { return p.Opened >= state.Restart }); err != nil {
+	restarted := func(p control.Presence) bool { return p.Opened >= state.Restart }
+	if err := s.await(ctx, order{entry: state.Restart, stored: time.Now(), what: "restart the stream", done: restarted}); err != nil {
 		return err
 	}
 	for _, p := range s.present {

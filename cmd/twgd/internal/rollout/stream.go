@@ -9,6 +9,7 @@ import (
 	"errors"
 	"io/fs"
 	"slices"
+	"time"
 
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/change/control"
@@ -25,6 +26,9 @@ type Local struct {
 
 	// Reach contacts or restarts the nodes. It fails if another one may be running the stream.
 	Reach func(ctx context.Context, restart bool) error
+	// Silences returns for how long the cluster has not heard from some processes, by the ids of their presences. It omits
+	// those that are in contact, and those of which it knows nothing.
+	Silences func(ctx context.Context, ids []string) map[string]time.Duration
 	// These are as in change.Nodes.
 	Agree      func(context.Context) error
 	Reload     func(context.Context) error
