@@ -156,6 +156,7 @@ func (n *Node) takeIn(id string, a answer) {
 	}
 	before := n.mu.answer
 	a.inheritMembers(before)
+	happened := a.updateRoster(before)
 	n.mu.answer, n.mu.answered, n.mu.firstWords = &a, time.Now(), true
 	n.mu.hint = a.leader()
 	n.mu.rejoined = n.mu.rejoined || a.Role != membership.None
@@ -178,6 +179,9 @@ func (n *Node) takeIn(id string, a answer) {
 		n.addresses.know(id, a.Facts)
 	}
 	n.roleChanged(before, &a)
+	if a.ID == id {
+		n.logMemberEvents(happened)
+	}
 	n.wakeLifecycle()
 }
 
@@ -347,6 +351,8 @@ type answer struct {
 	Failed []MemberStatus `json:"failed,omitempty"`
 
 	Notices *noticeAnswer `json:"notices,omitempty"`
+
+	roster roster // is not sent: the receiver derives it from this answer and the earlier ones
 }
 
 // inheritMembers completes an answer that omits the members. If the node no longer has that list,
