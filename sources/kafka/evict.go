@@ -63,7 +63,8 @@ func (s *Source) evictSince(handled time.Time) error {
 			return err
 		}
 		if removed {
-			s.o.Log.Info("removed a node from the consumer group", "group", s.o.Group, "member", m.ClientID, "state", verdict.State.String(), "event", true)
+			node, _, _ := strings.Cut(m.ClientID, "~")
+			s.o.Log.Info("removed node "+node+" from the consumer group", "group", s.o.Group, "member", m.ClientID, "state", verdict.State.String(), "event", true)
 		}
 	}
 	return nil

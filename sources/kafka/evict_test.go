@@ -93,6 +93,16 @@ func TestPartitionsMoveAtTheVerdict(t *testing.T) {
 	}
 }
 
+func TestTheEventOfAnEvictionNamesTheRemovedNode(t *testing.T) {
+	bubble(t, func(w *world) {
+		p := w.pair(true)
+		p.kill(liveness.Failed)
+		if n := strings.Count(p.log.String(), `msg="removed node a from the consumer group"`); n != 1 {
+			t.Errorf("%d events, want 1:\n%s", n, &p.log)
+		}
+	}, kfake.SeedTopics(4, "orders"))
+}
+
 func TestEvictionIsRetried(t *testing.T) {
 	bubble(t, func(w *world) {
 		p, until := w.pair(true), time.Now().Add(20*time.Second)

@@ -31,7 +31,7 @@ func TestPartitionsFollowTheVerdict_Long(t *testing.T) {
 	removals := func(of *fleet.Node) (n int) {
 		for _, node := range f.Nodes {
 			for line := range strings.Lines(node.Log()) {
-				if strings.Contains(line, "removed a node from the consumer group") && strings.Contains(line, `"member":"`+of.Name+"~") {
+				if strings.Contains(line, "removed node "+of.Name+" from the consumer group") {
 					n++
 				}
 			}
