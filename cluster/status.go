@@ -244,9 +244,12 @@ func (s *Status) fromAnswer(a *answer) {
 	if a.Backup != nil && s.Backup != nil {
 		s.Backup = a.Backup // the leader makes them
 	}
+	if a.ID == s.ID {
+		return // the answer only repeats this node's alarms
+	}
 	for _, t := range a.Alarms {
 		if !slices.Contains(s.Alarms, t) {
-			s.Alarms = append(s.Alarms, t)
+			s.Alarms = append(s.Alarms, s.Leader+" reports: "+t) // "this node" in its text is the leader
 		}
 	}
 }
@@ -292,7 +295,17 @@ func (n *Node) warnOfFile(shared map[string]string) {
 		n.alarms.clear("size")
 		return
 	}
-	n.alarms.raise("size", fmt.Sprintf("cluster.size is %d in the cluster and %d in this node's config file: the cluster uses %d; run twgd tune cluster.size=%d, or correct the file", size, n.o.Size, size, n.o.Size))
+	n.alarms.raise("size", sizeAlarm(n.o.Node, n.o.Size, size))
+}
+
+// sizeAlarm describes a node whose file has another size than the cluster. It never advises a command that lowers the
+// size: such a file is usually left over from before a growth, which the command would undo.
+func sizeAlarm(node string, inFile, inCluster int) string {
+	text := fmt.Sprintf("cluster.size is %d in the cluster, but %d in the config file of %s: to keep %[1]d, correct that file and restart %[3]s", inCluster, inFile, node)
+	if inFile < inCluster {
+		return text + "; only twgd tune changes the size of a cluster"
+	}
+	return text + fmt.Sprintf("; to grow the cluster, run twgd tune cluster.size=%d", inFile)
 }
 
 // metrics are those of the cluster. A value that is unknown at a scrape is left out, never 0.
