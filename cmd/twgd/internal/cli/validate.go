@@ -76,7 +76,7 @@ func (prog *Program) validateCommand() *cobra.Command {
 			out.Notes = append(out.Notes, keyNotes(&cfg.Streams[i], out.Tables)...)
 		}
 		notes, unusable := checkDecoding(cmd.Context(), cfg, *connect)
-		out.Notes = append(append(out.Notes, cfg.Loaded().Warnings...), notes...)
+		out.Notes = append(append(out.Notes, cfg.Warnings()...), notes...)
 		out.Notes = append(out.Notes, cfg.VersionNotes()...)
 		out.Connections = append(out.Connections, unusable...)
 		if *connect {

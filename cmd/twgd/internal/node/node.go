@@ -87,7 +87,7 @@ func New(cfg *nodeconfig.Config, options Options) (_ *Node, err error) {
 	if log == nil {
 		log = NewLog(cfg, n.level)
 	}
-	for _, w := range slices.Concat(cfg.Loaded().Warnings, n.ignoredKeys(cfg)) {
+	for _, w := range slices.Concat(cfg.Warnings(), n.ignoredKeys(cfg)) {
 		log.Warn(w)
 	}
 	n.departure.done = make(chan struct{})
