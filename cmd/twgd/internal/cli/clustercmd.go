@@ -27,12 +27,22 @@ func (prog *Program) joinCommand() *cobra.Command {
 		Use:   "join HOST:PORT -c FILE",
 		Short: "Run a node that joins a cluster",
 		Long: "Runs a node like `twgd run`, and contacts HOST:PORT (cluster.listen of any member) as well as cluster.join. It never\n" +
-			"creates a cluster: it waits until a member responds. Use `twgd run` for later starts.",
-		Example: "  twgd join 10.0.0.1:7481 -c /etc/twgd/twgd.yaml --secret-file /etc/twgd/secret",
+			"creates a cluster: it waits until a member responds.\n\n" +
+			"To grow from one node to three:\n" +
+			"  1. Keep raw and the sinks' files where all nodes reach them. `twgd migrate` moves them there from a local disk.\n" +
+			"  2. In the first node's file, set cluster.name, cluster.size: 3, and cluster.secret (32 random bytes), and restart the node.\n" +
+			"     Without a secret, a node does not open cluster.listen.\n" +
+			"  3. On the first node, run `twgd tune cluster.size=3`, because a file does not change the size of an existing cluster.\n" +
+			"  4. Give two more nodes the same file, with a node.id and a node.data_dir of their own, and run `twgd join` on each.\n" +
+			"     They need ports 7481 (TCP) and 7482 (TCP and UDP). `twgd members` shows three voters after about 15 seconds.\n" +
+			"  5. List all nodes in cluster.join in each file, so that a node that loses its disk does not create a second cluster.\n\n" +
+			"Use `twgd run` for later starts. The secret of --secret-file is not stored: `twgd run`, `twgd apply` and other commands\n" +
+			"need it in the file, as in cluster.secret: \"${file:/etc/twgd/secret}\". See docs/production/resizing.md.",
+		Example: "  twgd join 10.0.0.1:7481 -c /etc/twgd/twgd.yaml",
 		Args:    usage(cobra.ExactArgs(1)),
 	}
 	file := configFlag(cmd)
-	secret := cmd.Flags().String("secret-file", "", "file with the cluster's secret, instead of cluster.secret")
+	secret := cmd.Flags().String("secret-file", "", "file with the cluster's secret, instead of cluster.secret, for this start only")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		j := nodeconfig.Peer{Address: args[0]}
 		if *secret != "" {
