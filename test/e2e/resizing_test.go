@@ -46,7 +46,7 @@ func newResizing(t *testing.T, page string) resizing {
 	ports, release, err := servers.Ports(3)
 	harness.Must(t, err)
 	t.Cleanup(release)
-	for i, prefix := range []string{"748", "749", "750"} {
+	for i, prefix := range []string{"747", "749", "750"} {
 		for _, n := range []string{"${N}", "1", "2", "3", "4"} {
 			r.substitute("127.0.0.1:"+prefix+n, fmt.Sprintf("127.0.0.%s:%d", n, ports[i]))
 		}
