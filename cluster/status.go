@@ -213,7 +213,7 @@ func (n *Node) status() (_ Status, failed []MemberStatus) {
 		s.Waiting = m.Text
 	}
 	s.Mend = m.Mend
-	if s.State == "no_quorum" {
+	if s.State == "no_quorum" && s.Mend == "" {
 		s.Mend = repairHint(v, append(n.prober.all(), peerStatus{hello: n.hello(), last: time.Now()}))
 	}
 	s.Founding, s.Seats = s.ClusterID, s.Voters
@@ -272,7 +272,7 @@ func (n *Node) unheard(members []MemberStatus) []MemberStatus {
 // stateOf is the state of the cluster in one word, as this node sees it.
 func stateOf(v membership.StartView, m membership.Action, s *Status, fresh bool) string {
 	switch {
-	case m.Kind == membership.Restore || m.Kind == membership.Claim && m.Incarnation > 1 || m.Mend != "":
+	case m.Kind == membership.Restore || m.Kind == membership.Claim && m.Incarnation > 1 || m.Mend != "" && !v.HadLeader:
 		return "restoring"
 	case m.Kind == membership.Claim || m.Kind == membership.Bootstrap:
 		return "founding"
@@ -282,7 +282,7 @@ func stateOf(v membership.StartView, m membership.Action, s *Status, fresh bool)
 		return "ok"
 	case s.Leader != "": // Raft follows it, but it has not yet reported how many voters it reaches
 		return "degraded"
-	case !v.State && v.Me != "" && m.Kind != membership.Join && !v.Recovery:
+	case !v.State && v.Me != "" && m.Kind != membership.Join && !v.Recovery && m.Mend == "":
 		return "founding"
 	}
 	return "no_quorum"

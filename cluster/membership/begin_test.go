@@ -77,6 +77,8 @@ func (b *beginning) line(fields []string) error {
 		v.NoLeader, _ = time.ParseDuration(arg(1))
 	case "expected":
 		v.Expected, _ = strconv.Atoi(arg(1))
+	case "had-leader":
+		v.HadLeader = true
 	case "no-raft":
 		v.NoRaft = true
 	case "joining":

@@ -364,7 +364,7 @@ func (v *StartView) restore() (Action, bool) {
 	case !s.Restore:
 		wait := hold("waiting for a node with state, " + before + " and restore is set to never: to restore anyway, stop this node and run twgd restore")
 		if len(silent) == 0 || v.Asking >= v.FoundAfter {
-			wait.Mend = restoreAdvice(silent)
+			wait.Mend = v.restoreAdvice(silent)
 		}
 		return wait, true
 	case len(silent) > 0 && v.Asking < v.FoundAfter:
@@ -372,20 +372,27 @@ func (v *StartView) restore() (Action, bool) {
 	case len(silent) > 0:
 		return Action{Kind: Hold, Text: "waiting: " + before + ", and these voters may still have state: " + strings.Join(silent, ", ") +
 			"; start them; if they belong to another cluster, change cluster.name or cluster.backup.to; if their disks are lost, stop this node, run: twgd restore -c FILE --lost " + strings.Join(silent, ",") + ", and start it again",
-			Mend: restoreAdvice(silent)}, true
+			Mend: v.restoreAdvice(silent)}, true
 	case !may:
 		return Action{Kind: Hold, Text: text}, true
 	}
 	return Action{Kind: Claim, Incarnation: s.Latest + 1, Text: before + " and none of its voters has state: restoring as incarnation " + fmt.Sprint(s.Latest+1)}, true
 }
 
-// restoreAdvice tells the operator how to restore a cluster whose former voters are silent.
-func restoreAdvice(silent []string) string {
-	if len(silent) == 0 {
+// restoreAdvice tells the operator how to restore a cluster whose former voters are silent. A node
+// that has had a leader is more likely to be cut off, and says nothing about a brief silence.
+func (v *StartView) restoreAdvice(silent []string) string {
+	names := strings.Join(silent, ", ")
+	ifLost := "if their disks are lost, stop this node, run: twgd restore -c FILE --lost " + strings.Join(silent, ",") + ", and start it again"
+	switch {
+	case len(silent) == 0:
 		return "the cluster needs a restore: its voters have empty disks, and cluster.backup.restore is never; stop this node, run: twgd restore -c FILE, and start it again"
+	case !v.HadLeader:
+		return "the cluster needs a restore: no answer from its former voters " + names + "; start them, or " + ifLost
+	case v.NoLeader < v.FoundAfter:
+		return ""
 	}
-	return "the cluster needs a restore: no answer from its former voters " + strings.Join(silent, ", ") +
-		"; start them, or if their disks are lost, stop this node, run: twgd restore -c FILE --lost " + strings.Join(silent, ",") + ", and start it again"
+	return "this node has lost contact with the voters " + names + ": start them, or repair the network; " + ifLost
 }
 
 // unproved are the nodes in the list of voters, and the claimant, that have not answered with an
