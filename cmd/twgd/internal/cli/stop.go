@@ -17,8 +17,8 @@ func (prog *Program) stopCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "stop -c FILE",
 		Short: "Stop the running node gracefully and wait for it to exit",
-		Long: "As on SIGTERM, the node flushes its open batches, transfers leadership and exits. In a cluster the\n" +
-			"node keeps its vote, unless too few nodes would be left: see docs/production/cluster.md. It works as a preStop hook.\n" +
+		Long: "As on SIGTERM, the node flushes its open batches, transfers leadership and exits. In a cluster, a\n" +
+			"standby takes over its vote if there is one: see docs/production/cluster.md. It works as a preStop hook.\n" +
 			"The exit code is 1 if a stream could not store all that it had read, or the cluster's final backup failed.",
 		Example: "  twgd stop -c twgd.yaml",
 		Args:    usage(cobra.NoArgs),
