@@ -5,10 +5,12 @@ package cluster
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/stream-arrow/twgd/fsm"
 	"github.com/stream-arrow/twgd/test/fleet"
 	"github.com/stream-arrow/twgd/test/harness"
 	"github.com/stream-arrow/twgd/test/leasing"
@@ -54,7 +56,7 @@ func upgradeAndRollBack(t *testing.T, release string) {
 	for _, program := range []string{suite.Program, old, suite.Program} {
 		r.mix(program)
 		r.finish(program)
-		r.levels(1, 1)
+		r.levels(1, map[string]int{old: 1, suite.Program: fsm.MaxLevel}[program])
 	}
 	r.Judge(r.traffic, 50)
 	r.stream.Verify(r.Fleet)
@@ -67,16 +69,16 @@ func TestRollingUpgradeAcrossFeatureLevels(t *testing.T) {
 	r.mix(suite.Program)
 	r.refusesLevel()
 	r.finish(suite.Program)
-	r.levels(0, 1)
+	r.levels(0, fsm.MaxLevel)
 
 	r.mix(old)
 	r.finish(old)
 	r.levels(0, 0)
 
 	r.finish(suite.Program)
-	r.levels(0, 1)
-	r.Node(1).Tune("cluster.feature_level", "1")
-	r.levels(1, 1)
+	r.levels(0, fsm.MaxLevel)
+	r.Node(1).Tune("cluster.feature_level", strconv.Itoa(fsm.MaxLevel))
+	r.levels(fsm.MaxLevel, fsm.MaxLevel)
 	r.refusesOldNode(old)
 
 	r.Judge(r.traffic, 50)
@@ -206,5 +208,5 @@ func (r *rollout) refusesOldNode(old string) {
 	n.Program = suite.Program
 	n.Start()
 	r.check("after upgrading the refused node")
-	r.levels(1, 1)
+	r.levels(fsm.MaxLevel, fsm.MaxLevel)
 }

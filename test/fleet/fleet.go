@@ -91,11 +91,14 @@ func (f *Fleet) node(i int) *Node {
 	n := &Node{Name: fmt.Sprintf("n%d", i), Number: i, Data: filepath.Join(dir, "data"), Program: f.Program,
 		fleet: f, host: f.Lab.Host(i), dir: dir, port: 7481}
 	if f.RandomIDs {
-		n.Name = "twgd-" + strings.ToLower(rand.Text()[:10]) + "x" // a final number would be taken as an ordinal
+		n.Name = randomName()
 	}
 	f.Cleanup(n.end)
 	return n
 }
+
+// randomName ends in a letter, because a final number would be taken as an ordinal.
+func randomName() string { return "twgd-" + strings.ToLower(rand.Text()[:10]) + "x" }
 
 // Node is the ith, from 1.
 func (f *Fleet) Node(i int) *Node { return f.Nodes[i-1] }

@@ -146,6 +146,13 @@ func (n *Node) Wipe() {
 	}
 }
 
+// Replace turns a node that does not run into a new machine, with a random id and an empty disk.
+func (n *Node) Replace() {
+	n.fleet.Helper()
+	n.Wipe()
+	n.Name = randomName()
+}
+
 // Move gives the node other ports, from its next start on; the addresses to join follow.
 func (n *Node) Move() { n.port += 10 }
 
