@@ -31,6 +31,9 @@ type Event struct {
 	About map[string]string `json:"about,omitempty"` // stream, sink, error and whatever else the line has
 	Node  string            `json:"node,omitempty"`
 	Nodes []string          `json:"nodes,omitempty"` // all that have logged it, if they are several; Node was the last
+
+	// Tables has the sorted names of the tables that the lines were about, if they are several. About has the last one.
+	Tables []string `json:"tables,omitempty"`
 }
 
 const (
@@ -136,6 +139,7 @@ func (l *Log) add(e Event) {
 		}
 		if was.same(&e) && e.Time.Sub(was.Time) < within {
 			e.Count, e.Since = was.Count+1, cmp.Or(was.Since, &was.Time)
+			e.addTables(&was)
 			l.all = slices.Delete(l.all, i, i+1)
 			break
 		}
@@ -158,6 +162,24 @@ func (l *Log) add(e Event) {
 func (e *Event) same(o *Event) bool {
 	return e.Text == o.Text && e.About["state"] == o.About["state"] && e.About["columns"] == o.About["columns"] && e.About["key"] == o.About["key"] &&
 		e.About["field"] == o.About["field"]
+}
+
+// tables returns the tables that an event is about.
+func (e *Event) tables() []string {
+	if name := e.About["table"]; name != "" && len(e.Tables) == 0 {
+		return []string{name}
+	}
+	return e.Tables
+}
+
+// addTables adds the tables of an equal event. It replaces the list, which earlier callers of List may still read.
+func (e *Event) addTables(other *Event) {
+	all := slices.Concat(e.tables(), other.tables())
+	slices.Sort(all)
+	all = slices.Compact(all)
+	if len(all) > 1 {
+		e.Tables = all
+	}
 }
 
 func (e *Event) subject() [4]string {

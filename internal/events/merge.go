@@ -19,13 +19,15 @@ func Merge(all []Event) []Event {
 	return out
 }
 
-// incidental are the attributes in which the reports of one incident differ, because each node has its own partitions and objects.
-var incidental = []string{"partition", "offset", "error", "reason", "detail"}
+// incidental are the attributes in which the reports of one incident differ, because each node has its own partitions,
+// tables and objects.
+var incidental = []string{"partition", "offset", "error", "reason", "detail", "table", "failed_table", "failing_tables"}
 
 // repeats reports whether e says what an earlier event does. An event of the level INFO that names no stream
 // is about its own node, as with "became leader".
 func (e *Event) repeats(earlier *Event) bool {
-	if e.Text != earlier.Text || e.Level != earlier.Level || e.Level == "INFO" && e.About["stream"] == "" || e.Time.Sub(earlier.Time) > between {
+	began := cmp.Or(e.Since, &e.Time)
+	if e.Text != earlier.Text || e.Level != earlier.Level || e.Level == "INFO" && e.About["stream"] == "" || began.Sub(earlier.Time) > between {
 		return false
 	}
 	return e.isPartOf(earlier) && earlier.isPartOf(e)
@@ -44,6 +46,7 @@ func (e *Event) isPartOf(other *Event) bool {
 
 func (e *Event) absorb(earlier *Event) {
 	e.Count += earlier.Count
+	e.addTables(earlier)
 	if since := cmp.Or(earlier.Since, &earlier.Time); e.Since == nil || since.Before(*e.Since) {
 		e.Since = since
 	}

@@ -20,6 +20,9 @@ func (e *Event) String() string {
 			at = append(at, k+" "+v)
 		}
 	}
+	if tables := describeTables(e.tables()); tables != "" {
+		at = append(at, tables)
+	}
 	text := e.Text
 	if len(at) > 0 {
 		text = strings.Join(at, ", ") + ": " + text
@@ -30,6 +33,19 @@ func (e *Event) String() string {
 		}
 	}
 	return text
+}
+
+// describeTables names a few tables, and counts many.
+func describeTables(names []string) string {
+	switch {
+	case len(names) == 0:
+		return ""
+	case len(names) == 1:
+		return "table " + names[0]
+	case len(names) <= 3:
+		return "tables " + strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%d tables, including %s", len(names), names[0])
 }
 
 const (
