@@ -13,7 +13,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/objstore"
 )
 
-// The errors of the S3 client and of the Postgres sink have these methods.
+// The errors of the S3 client, the Postgres sink and the catalog client have these methods.
 type (
 	coded interface {
 		error
@@ -27,6 +27,10 @@ type (
 	sqlError interface {
 		error
 		SQLState() string
+	}
+	diagnosed interface {
+		error
+		Diagnosis() string
 	}
 )
 
@@ -50,6 +54,9 @@ func Of(err error) string {
 	}
 	if failed, ok := errors.AsType[*objstore.Error](err); ok {
 		return ofStore(failed)
+	}
+	if failed, ok := errors.AsType[diagnosed](err); ok {
+		return failed.Diagnosis()
 	}
 	return ""
 }

@@ -291,8 +291,8 @@ func (c *Client) send(ctx context.Context, method, path string, body []byte) (ou
 	var sent atomic.Bool
 	trace := &httptrace.ClientTrace{WroteHeaders: func() { sent.Store(true) }}
 	r, err := c.http.Do(request.WithContext(httptrace.WithClientTrace(ctx, trace)))
-	if sent.Load() && errors.Is(err, context.DeadlineExceeded) { // the catalog may hang for this table alone
-		return out, fmt.Errorf("the catalog has accepted the request, but has not answered in time: %w", context.DeadlineExceeded)
+	if sent.Load() && errors.Is(err, context.DeadlineExceeded) {
+		return out, errNoAnswer
 	}
 	if err != nil {
 		return out, err

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"context"
 	"crypto/tls"
 	"encoding/json"
 	"errors"
@@ -43,13 +44,22 @@ var metadataFile = regexp.MustCompile(`: (\S.*)/metadata/[^/ ]+\.metadata\.json`
 type failure struct {
 	kind error
 	text string
+
+	diagnosis string // empty unless the catalog is unavailable
 }
+
+// Diagnosis returns the cause and the next step if the catalog is unavailable, and otherwise "". It names no table.
+func (f *failure) Diagnosis() string { return f.diagnosis }
+
+// errNoAnswer does not prove an outage, because the catalog may hang for one table alone.
+var errNoAnswer = &failure{kind: context.DeadlineExceeded, diagnosis: "the catalog does not answer in time; check its health",
+	text: "the catalog has accepted the request, but has not answered in time: " + context.DeadlineExceeded.Error()}
 
 func (f *failure) Error() string { return f.text }
 func (f *failure) Unwrap() error { return f.kind }
 
 func refused(format string, args ...any) error {
-	return &failure{ErrRefused, fmt.Sprintf(format, args...)}
+	return &failure{kind: ErrRefused, text: fmt.Sprintf(format, args...)}
 }
 
 const maxMessage = 500
@@ -76,6 +86,7 @@ func responseError(status int, header http.Header, body []byte, secrets ...strin
 	switch {
 	case awsapi.Throttled(header, reply.Error.Type): // Glue sends HTTP 400
 		f.text += "; the request was throttled"
+		f.diagnosis = "the catalog throttles requests; raise its quota, or the sink's roll.age"
 	case status == http.StatusNotFound && reply.Error.Type == "NotFoundException" && metadataFile.MatchString(message):
 		f.kind = &Dangling{Location: metadataFile.FindStringSubmatch(message)[1]}
 		f.text += "; restore that file, or run `twgd apply` to create the table again from raw"
@@ -89,6 +100,8 @@ func responseError(status int, header http.Header, body []byte, secrets ...strin
 		f.kind, f.text = ErrRefused, f.text+"; check the credentials and their privileges"
 	case !httpretry.Temporary(status):
 		f.kind = ErrRefused
+	default:
+		f.diagnosis = fmt.Sprintf("the catalog is failing or overloaded (HTTP %d); check its health", status)
 	}
 	return f
 }
