@@ -166,6 +166,7 @@ func (s *Stream) timedSink(o *openStream, i int) *completeness.Sink {
 			}
 			return o.findings.Unknown()
 		},
+		Outage:   l.Outage,
 		Findings: func() []Finding { return s.describeFindings(o, i) },
 		Paused: func() bool {
 			paused, _ := l.Paused()

@@ -46,7 +46,7 @@ func (l *Lane) nextCommit(now time.Time) *unit {
 	var failed *unit
 	var full []*slots // that an earlier unit is waiting for, so that a large load is not overtaken forever
 	for _, u := range l.ready {
-		if l.committing[u] || !u.retry.over(now) {
+		if l.committing[u] || !u.retry.over(now) || u.hasFailed() && l.isHeld(u.table) {
 			continue
 		}
 		if ld := u.closed[0]; !l.unreserved(ld) {

@@ -118,13 +118,22 @@ func (l *Lane) connections() int64 {
 func (l *Lane) takeAnswer(c *coverage, q *question, set *record.SpanSet) {
 	asked := c.asked
 	shrank := c.answer(q, set)
-	if shrank {
-		l.suspect(c.table)
+	if !shrank {
+		return
 	}
-	if shrank && !asked.Before(l.mu.lossSeen) {
+	l.suspect(c.table)
+	isNew := !asked.Before(l.mu.lossSeen)
+	if isNew {
 		l.mu.lossSeen = q.begun
-		l.opt.Log.Warn("the sink has lost committed rows, as after a restore; writing them again from "+l.origin(), "sink", l.opt.Name)
 		wake(l.wake)
+	}
+	t := c.table
+	switch {
+	case t == nil && isNew:
+		l.opt.Log.Warn("the sink has lost committed rows, as after a restore; writing them again from "+l.origin(), "sink", l.opt.Name)
+	case t != nil && !asked.Before(t.lossSeen): // otherwise another of its partitions has shown the same loss
+		t.lossSeen = q.begun
+		l.opt.Log.Warn("a table has lost committed rows, as after a drop or a restore; writing them again from "+l.origin(), "sink", l.opt.Name, "table", t.name)
 	}
 }
 

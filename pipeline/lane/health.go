@@ -141,6 +141,7 @@ func (l *Lane) noteAnswered(u *unit) {
 	if u.table != nil && !u.table.undecoded {
 		l.endWriteFault(u.table)
 	}
+	l.noteTableAnswered(u.table, time.Now())
 	l.noteReachable()
 }
 

@@ -16,7 +16,6 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/objstore/storetest"
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/internal/text/plural"
 	"github.com/stream-arrow/twgd/pipeline/codec/json"
 	"github.com/stream-arrow/twgd/pipeline/schema"
 	"github.com/stream-arrow/twgd/sinks"
@@ -332,7 +331,7 @@ func TestSoundTablesKeepTheirPaceBesideBrokenOnes_Slow(t *testing.T) {
 func checkBrokenComeFirst(t *testing.T, l *Lane, broken int, backlog int64) {
 	t.Helper()
 	tables := l.Tables()
-	if st, want := l.Status(), plural.Count(broken, "table")+" failing; "+errDown.Reason; st.State != waiting || st.Reason != want {
+	if st := l.Status(); st.State != waiting || st.Reason != errDown.Reason {
 		t.Errorf("the sink is %s: %s", st.State, st.Reason)
 	}
 	for i, st := range tables {

@@ -8,7 +8,8 @@
 //   - A load is a sinks.Writer with rows that one commit makes durable (load.go).
 //   - A unit is a part of the sink whose loads are committed in order, independently of other units (unit.go).
 //   - The tables of a sink are independent if there is one for each topic and they share no transaction, as in
-//     Iceberg and Delta. The faults of one then do not affect the others (table.go).
+//     Iceberg and Delta. The faults of one then do not affect the others (table.go), and tables that fail alike
+//     back off together (probe.go).
 package lane
 
 import (
@@ -78,6 +79,7 @@ type Lane struct {
 		pause    pauseState
 		putting  int // callers that wait in Put or Await
 
+		outage outage   // of independent tables
 		health health   // of the sink as a whole
 		logged struct { // the last fault in the log
 			reason string
@@ -154,6 +156,7 @@ func New(opt Options) *Lane {
 	l.mu.tableOfTopic = map[string]*table{}
 	l.mu.refusals = map[topic]*refusal{}
 	l.mu.sharing = newRetryDelay()
+	l.mu.outage = newOutage()
 	l.mu.health.state = live
 	l.values = newDecoding(opt.Values, opt.Table, l.traces())
 	return l

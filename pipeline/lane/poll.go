@@ -21,6 +21,7 @@ type polls struct {
 	due     []poll // found by the last scan and not started yet, the most urgent first
 	sound   slots
 	retries slots       // for tables whose polls keep failing
+	probes  slots       // during an outage; their delay limits them
 	idle    []time.Time // when the polls of idle tables in the last minute began, the oldest first
 }
 
@@ -32,7 +33,7 @@ type poll struct {
 	asked time.Time // the oldest time at which the coverage of one of the partitions was read
 }
 
-func (p *polls) running() int { return p.sound.used + p.retries.used }
+func (p *polls) running() int { return p.sound.used + p.retries.used + p.probes.used }
 
 // slotsFor returns the slots for the next poll of a table, and their limits.
 func (p *polls) slotsFor(t *table) (*slots, slotLimits) {
@@ -57,10 +58,14 @@ func (l *Lane) pollTables(ctx context.Context, now time.Time) {
 	}
 	if l.scanDue(now) {
 		l.endObsoleteFaults()
+		l.startProbe(ctx, now)
 		l.polls.due = l.duePolls(now)
 		l.lastScan.again = l.nextTableScan(now)
 	}
-	l.polls.due = slices.DeleteFunc(l.polls.due, func(p poll) (started bool) {
+	l.polls.due = slices.DeleteFunc(l.polls.due, func(p poll) (done bool) {
+		if l.isHeld(p.table) { // since the scan
+			return true
+		}
 		slots, limits := l.polls.slotsFor(p.table)
 		if !slots.admits(0, limits, now) {
 			return false
@@ -88,7 +93,7 @@ func (l *Lane) duePolls(now time.Time) []poll {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, t := range l.mu.tables {
-		if t.polling || !t.pollRetry.over(now) {
+		if t.polling || !t.pollRetry.over(now) || l.mu.outage.holds(t) {
 			continue
 		}
 		switch p := l.pollOf(t, connections, now); {
@@ -170,6 +175,10 @@ func (r pollOutcome) apply(l *Lane, now time.Time) {
 		}
 		t.pollRetry.failed(now)
 		l.setTableFault(t, &t.readFault, r.err, t.pollRetry.until.Sub(now))
+		l.noteTableFailed(t, r.err, r.began, now)
+		if r.slots == &l.polls.probes && t.readFault.state == blocked { // a refusal is an answer too
+			l.noteTableAnswered(t, now)
+		}
 		return
 	}
 	t.pollErrors = 0
@@ -177,6 +186,7 @@ func (r pollOutcome) apply(l *Lane, now time.Time) {
 		t.pollRetry = newRetryDelay()
 	}
 	l.setTableFault(t, &t.readFault, nil, 0)
+	l.noteTableAnswered(t, now)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if t.needsProbe {

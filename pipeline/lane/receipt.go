@@ -105,6 +105,7 @@ func (l *Lane) retryLater(o *commitOutcome, now time.Time) {
 	}
 	l.requeue(o.load)
 	l.failUnit(u, o.err, now)
+	l.noteTableFailed(u.table, o.err, u.commitBegan, now)
 }
 
 // discardFenced discards a load that the sink has refused because another node writes its partitions, or because

@@ -7,7 +7,6 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/internal/text/plural"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -104,31 +103,18 @@ func (l *Lane) Status() Status {
 	return st
 }
 
-// worstTableFault returns the worst fault of any table, with the number of failing tables in its reason. It returns
-// otherwise if no table fails. The reason has no total, because a lane may know only some tables. The mutex is held.
+// worstTableFault returns the worst fault of any table, or otherwise if no table fails. The mutex is held.
 func (l *Lane) worstTableFault(otherwise health) health {
-	var worst *table
-	failing, tracked := 0, 0
+	var worst health
 	for _, t := range l.mu.tables {
-		if l.tracks(t) {
-			tracked++
-		}
-		if !t.fault().failing() {
-			continue
-		}
-		failing++
-		if worst == nil || t.fault().worseThan(worst.fault()) {
-			worst = t
+		if h := t.fault(); h.failing() && h.worseThan(worst) {
+			worst = h
 		}
 	}
-	if worst == nil {
+	if !worst.failing() {
 		return otherwise
 	}
-	h := worst.fault()
-	if tracked > 1 {
-		h.reason = plural.Count(failing, "table") + " failing; " + h.reason
-	}
-	return h
+	return worst
 }
 
 // TableStatus is the state of one table of a sink, as far as it concerns the partitions that one lane fills.

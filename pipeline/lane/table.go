@@ -11,7 +11,7 @@ import (
 
 // table is the state of one table of a sink that has a table for each topic. Several topics can share a table.
 //
-// A fault of an independent table never counts as an outage of the sink, however many tables have one. The lane keeps
+// A fault of an independent table never stops a table that has none, however many tables are failing. The lane keeps
 // a failed load for a while and retries it. If the table falls too far behind, or the lane needs the memory, the table
 // is suspended: its records stay in raw, and take no room in the queue.
 //
@@ -21,6 +21,7 @@ type table struct {
 	partitions  []record.Partition // all that the lane has ever tracked, including revoked ones
 	commitBegan time.Time          // of the commit in progress, if the tables are independent; otherwise zero
 	lastCommit  time.Time          // by this lane, including Backfill
+	lossSeen    time.Time          // when the request began that last revealed lost rows in it
 
 	// The remaining fields stay zero unless the sink's tables are independent.
 
@@ -40,6 +41,7 @@ type table struct {
 	polling        bool       // the coverage is being read
 	pollRetry      retryDelay // after a fault, before the coverage is read again
 	pollErrors     int        // consecutive polls that have failed
+	failures       int        // consecutive polls and commits that have failed temporarily
 }
 
 // tableOf returns the table of a topic, or nil unless the sink has a table for each topic. The mutex is held.
@@ -188,7 +190,7 @@ func (l *Lane) setTableFault(t *table, fault *health, err error, delay time.Dura
 	l.mu.Unlock()
 
 	if logs {
-		l.opt.Log.Warn("sink unavailable; retrying", "sink", l.opt.Name, "table", t.name, "failing_tables", l.failingTables, "state", after.state, "reason", after.reason)
+		l.opt.Log.Warn("sink unavailable; retrying", "sink", l.opt.Name, "failed_table", t.name, "failing_tables", l.failingTables, "state", after.state, "reason", after.reason)
 	}
 	if err != nil {
 		l.opt.Metrics.failed(l.opt.Stream, l.opt.Name)
@@ -251,7 +253,9 @@ func (l *Lane) forgetTableFaults() {
 		t.readFault, t.writeFault = health{}, health{}
 		t.needsProbe, t.undecoded = false, false
 		t.pollRetry, t.pollErrors = newRetryDelay(), 0
+		t.failures = 0
 	}
+	l.mu.outage = newOutage()
 	l.failingTables = 0
 }
 
@@ -268,8 +272,12 @@ func (l *Lane) ofTable(err error) error {
 	return tableError{err}
 }
 
-// checkReadable returns an error if the polls of a partition's table are failing. A write would fail too, or hang.
+// checkReadable returns an error if the polls of a partition's table are failing, or an outage holds them back. A write
+// would fail too, or hang.
 func (l *Lane) checkReadable(p record.Partition) error {
+	if err := l.Outage(p.Topic); err != nil {
+		return err
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if t := l.independentTable(p.Topic); t != nil && t.readFault.state == waiting {

@@ -160,7 +160,7 @@ func TestAnOutageOfAllTablesCausesFewRequestsAndEndsSoon(t *testing.T) {
 		before, _ := tables.counts()
 		time.Sleep(time.Minute)
 		reads, _ := tables.counts()
-		if st := l.Status(); reads-before > 2*60*retriesAtOnce || st.State != waiting || st.Reason != "320 tables failing; unreachable" {
+		if st := l.Status(); reads-before > 8 || st.State != waiting || st.Reason != "unreachable" {
 			t.Errorf("%d reads in a minute, and the state is %q: %s", reads-before, st.State, st.Reason)
 		}
 		down.Store(false)

@@ -279,7 +279,10 @@ func (a *Agent) refresh(ctx context.Context, p record.Partition, raw record.Span
 	if begin.Before(v.again) || a.silent {
 		return gaps, nil
 	}
-	err := a.opt.Lane.Ask(ctx, p)
+	err := a.opt.Lane.Outage(p.Topic)
+	if err == nil {
+		err = a.opt.Lane.Ask(ctx, p)
+	}
 	v.again = time.Now().Add(max(roundTime, 20*time.Since(begin)))
 	if err != nil {
 		a.silent = destination(err)

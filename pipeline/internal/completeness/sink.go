@@ -32,6 +32,8 @@ type SinkOptions struct {
 
 	// Unavailable says why the sink must be neither read nor written now, or returns "". It does no I/O.
 	Unavailable func() string
+	// Outage returns the fault of a topic's table while no request should be made for it. It does no I/O, and may be nil.
+	Outage func(topic string) error
 	// Findings returns the open findings of the sink, the worst first. It does no I/O.
 	Findings func() []change.Report
 	// Enter admits a write. It is nil for a sink that is only read.
@@ -151,8 +153,19 @@ func (k *Sink) pace(tables int) pace {
 	return p
 }
 
+// outage returns why no request should be made for the table with some partitions, or nil.
+func (k *Sink) outage(partitions []record.Partition) error {
+	if k.opt.Outage == nil || len(partitions) == 0 {
+		return nil
+	}
+	return k.opt.Outage(partitions[0].Topic)
+}
+
 // read returns the current version of a table. A file sink's stored time is read only if known is nil.
 func (k *Sink) read(ctx context.Context, partitions []record.Partition, known *complete.Version) (v complete.Version, err error) {
+	if err := k.outage(partitions); err != nil {
+		return v, err
+	}
 	if k.opt.Ranges == nil || known == nil {
 		v, err = k.opt.Store.ReadCompleteness(ctx, partitions)
 	} else {

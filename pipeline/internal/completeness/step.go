@@ -243,8 +243,11 @@ func (s *step) store(ctx context.Context, p pace) {
 
 func (s *step) storeOne(ctx context.Context, t *table) {
 	s.mu.Lock()
-	cut := t.confirmed
+	cut, partitions := t.confirmed, t.partitions
 	s.mu.Unlock()
+	if s.outage(partitions) != nil {
+		return
+	}
 	if cut.Time.IsZero() || s.holds().damaged(t.name) { // the table has just lost rows
 		return
 	}
