@@ -224,7 +224,7 @@ func TestStatusCountsTheBacklogOfAnUnreachableNode(t *testing.T) {
 				c.Errorf("the recovery backlog is %d, want %d", got, backlog)
 			}
 		}
-		check("orders adopted=false, bills of dead; behind 10", "is not assigned to a reachable node", 0)
+		check("orders adopted=false, bills of dead; behind 10", "node dead is unreachable, so 1 partition is not read", 0)
 		c.set("dead", liveness.Failed)
 		c.pass(6 * time.Second)
 		check("bills adopted=true, orders adopted=false; behind 10", "writing the backlog of bills/", 10)

@@ -162,7 +162,7 @@ func (s *Intake) Status(ctx context.Context) (st Status, ok bool) {
 		return Status{State: "blocked", Reason: "the pipeline is not responding", Partitions: []PartitionStatus{}, Sinks: []SinkStatus{}, Behind: Unknown}, false
 	}
 	st = Status{State: "running", Topics: snap.Topics, Partitions: []PartitionStatus{}, Sinks: []SinkStatus{}, Behind: Count(snap.Behind), Rate: snap.Rate,
-		InFlight: snap.InFlight, Budget: snap.Budget, stored: snap.Offsets, records: snap.Records, gaps: snap.Gaps}
+		InFlight: snap.InFlight, Budget: snap.Budget, stored: snap.Offsets, records: snap.Records, gaps: snap.Gaps, flushAge: snap.FlushAge}
 	if snap.CatchUp > 0 || snap.Behind == 0 {
 		st.Done = seconds(snap.CatchUp)
 	}

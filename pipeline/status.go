@@ -68,6 +68,12 @@ type Status struct {
 	// Sole is true for a stream without raw. What is said of raw then applies to the sink's queue.
 	Sole bool `json:"sole_sink,omitempty"`
 
+	// Buffered counts the offsets of Behind that were read, and only wait for raw.flush.age.
+	Buffered int64 `json:"buffered_records,omitempty"`
+
+	flushAge time.Duration // raw.flush.age
+	absent   []string      // the owners of unread partitions that have not answered, sorted
+
 	Held     string `json:"-"` // why the whole source is not read
 	fills    bool   // this node reads no source and only recovers
 	reads    int    // partitions that are read
@@ -544,6 +550,9 @@ func (l *lags) add(st *Status, now time.Time) {
 		p.Delay = seconds(l.see(p.Partition, int64(p.RawNext), int64(p.End), now))
 		if st.Delay == nil || *p.Delay > *st.Delay {
 			st.Delay = p.Delay
+		}
+		if *p.Delay <= st.flushAge.Seconds()+keepingUp {
+			st.Buffered += int64(max(min(p.Position-p.RawNext, p.Lag), 0))
 		}
 	}
 	st.doubtZeroDelay()

@@ -52,7 +52,11 @@ func (st *Status) addExtents(all []NodeStatus) {
 			continue
 		}
 		prefix(&k.Summary, &k.LastError, func(n *NodeStatus, problem string) bool {
-			return slices.ContainsFunc(n.Sinks, func(own SinkStatus) bool { return own.id() == k.id() && cmp.Or(own.Summary, own.LastError) == problem })
+			return slices.ContainsFunc(n.Sinks, func(own SinkStatus) bool {
+				// Each node reports the error of another table, so their texts differ.
+				ofTables := own.Tables != nil && own.failing() && own.State == k.State && own.Summary == k.Summary
+				return own.id() == k.id() && (ofTables || cmp.Or(own.Summary, own.LastError) == problem)
+			})
 		})
 	}
 }

@@ -123,6 +123,7 @@ func (st *Status) join(n *NodeStatus, first, several, alone bool) {
 		st.Behind, st.Delay, st.Done = add(st.Behind, n.Behind), longer(st.Delay, n.Delay), later(st.Done, n.Done)
 	}
 	st.Rate += n.Rate
+	st.Buffered += n.Buffered
 	st.Flow = worseFlow(st.Flow, n.Flow)
 	// Each node reads the whole log of rejects, some of them later than others.
 	shed := max(st.Quarantine.Shed, n.Quarantine.Shed)

@@ -173,18 +173,41 @@ func (st *Status) ofWaitingSinks() (Verdict, bool) {
 }
 
 func (st *Status) ofSink(k *SinkStatus, level, what string) Verdict {
-	text := lasting(join("sink "+k.Name+" "+what, cmp.Or(k.Summary, k.LastError)), k.For)
+	text := join("sink "+k.Name+" "+what, k.failingTables())
+	text = lasting(join(text, cmp.Or(k.Summary, k.LastError)), k.For)
 	if k.Behind > 0 {
 		text += "; " + records(k.Behind) + st.pending()
 	}
 	return Verdict{level, text + st.otherFailingSinks(k.Name)}
 }
 
+// failing reports whether the sink is blocked or unavailable.
+func (k *SinkStatus) failing() bool {
+	return k.State == "blocked" || k.State == "waiting" && k.Backoff > 0
+}
+
+// failingTables counts the tables of a failing sink that take no rows, or returns "" unless it has several tables. It names a
+// single one, which a summary does not.
+func (k *SinkStatus) failingTables() string {
+	if !k.failing() || k.Tables == nil || k.Tables.Count < 2 {
+		return ""
+	}
+	failing := slices.DeleteFunc(slices.Clone(k.Tables.Listed), func(t SinkTable) bool { return t.State != "blocked" && t.State != "waiting" })
+	if len(failing) == 0 {
+		return ""
+	}
+	text := fmt.Sprintf("%s of %s tables failing", grouped(int64(len(failing))), grouped(int64(k.Tables.Count)))
+	if len(failing) == 1 && k.Summary != "" {
+		text += " (" + failing[0].Name + ")"
+	}
+	return text
+}
+
 // otherFailingSinks names the sinks that are blocked or unavailable, except the one that the verdict explains.
 func (st *Status) otherFailingSinks(explained string) string {
 	var names []string
 	for _, k := range st.Sinks {
-		if k.Name != explained && (k.State == "blocked" || k.State == "waiting" && k.Backoff > 0) {
+		if k.Name != explained && k.failing() {
 			names = append(names, "sink "+k.Name)
 		}
 	}
@@ -206,11 +229,27 @@ func (st *Status) ofUnread() Verdict {
 			first = u
 		}
 	}
+	if len(st.absent) > 0 {
+		text := describeAbsent(st.absent) + ", so " + plural.Phrase(len(st.Unread), "partition is", "partitions are") + " not read"
+		return Verdict{warn, lasting(text, first.For) + "; restart the failed nodes, or wait until other nodes take over"}
+	}
 	text := fmt.Sprintf("%s/%d is not assigned to a reachable node", first.Topic, first.Number)
 	if n := len(st.Unread); n > 1 {
 		text = fmt.Sprintf("%d partitions are not assigned to a reachable node, including %s/%d", n, first.Topic, first.Number)
 	}
 	return Verdict{warn, lasting(text, first.For)}
+}
+
+// describeAbsent names unreachable nodes, or the first few of them.
+func describeAbsent(nodes []string) string {
+	const most = 3
+	switch {
+	case len(nodes) == 1:
+		return "node " + nodes[0] + " is unreachable"
+	case len(nodes) <= most:
+		return "nodes " + strings.Join(nodes, ", ") + " are unreachable"
+	}
+	return fmt.Sprintf("nodes %s and %d more are unreachable", strings.Join(nodes[:most], ", "), len(nodes)-most)
 }
 
 // pending says where the records are that a sink lacks.
@@ -241,8 +280,8 @@ func (k *SinkStatus) late(pending string) Verdict {
 	return Verdict{work, text + "; ETA " + plural.Span(*k.Done)}
 }
 
-// keepingUp is how many seconds of its own pace the intake may be behind and still keep up: the ends
-// of the logs and what raw has are not seen at the same time.
+// keepingUp is how many seconds of its own pace the intake may be behind and still keep up, beside its buffered
+// records: the ends of the logs and what raw has are not seen at the same time.
 const keepingUp = 5
 
 func (st *Status) ofIntake() Verdict {
@@ -253,7 +292,7 @@ func (st *Status) ofIntake() Verdict {
 		return Verdict{work, "running; source lag not known yet"}
 	case st.Behind == 0 && st.Rate == 0:
 		return st.ofIdle()
-	case float64(st.Behind) <= keepingUp*st.Rate:
+	case float64(int64(st.Behind)-st.Buffered) <= keepingUp*st.Rate:
 		return Verdict{good, "keeping up with the source at " + pace(st.Rate)}
 	case st.Done == nil:
 		return Verdict{warn, fmt.Sprintf("%s is %s behind the source", st.intake(), records(st.Behind)) + tooSlow(";", st.Rate)}

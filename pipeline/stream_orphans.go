@@ -82,11 +82,18 @@ func (st *Status) Account(ctx context.Context, s *Stream, all []NodeStatus, sile
 		return
 	}
 	listed := st.partitionNames()
+	answered := func(node string) bool {
+		return slices.ContainsFunc(all, func(n NodeStatus) bool { return n.Node == node })
+	}
 	orphans := o.owners.Orphans(func(h raw.Holder, _ bool) bool {
-		answered := slices.ContainsFunc(all, func(n NodeStatus) bool { return n.Node == h.Node })
-		return !listed[partitionName{h.Partition.Topic, h.Partition.Number}] && (s.cfg.perNode() || !answered)
+		return !listed[partitionName{h.Partition.Topic, h.Partition.Number}] && (s.cfg.perNode() || !answered(h.Node))
 	})
 	st.addOrphans(orphans)
+	for _, orphan := range orphans {
+		if orphan.Node != "" && !answered(orphan.Node) {
+			st.absent = union(st.absent, []string{orphan.Node})
+		}
+	}
 	behind, err := o.owners.Backlog(ctx, orphans)
 	for i := range st.Sinks {
 		if k := &st.Sinks[i]; err != nil {

@@ -66,11 +66,11 @@ func TestAnyNodeShowsAll(t *testing.T) {
 	nodes[1].Kill()
 	harness.Await(t, "two partitions without a reader", patience, func() (string, bool) {
 		_, verdict := seen(nodes[0])
-		return verdict, strings.HasPrefix(verdict, "2 partitions are not assigned to a reachable node, including "+topic.Name+"/")
+		return verdict, strings.HasPrefix(verdict, "node b is unreachable, so 2 partitions are not read")
 	})
 	release()
 	harness.Await(t, "the others to read them", patience, func() (string, bool) {
 		readers, verdict := seen(nodes[2])
-		return readers + ": " + verdict, shared(readers, "ac", 3) && !strings.Contains(verdict, "reachable node")
+		return readers + ": " + verdict, shared(readers, "ac", 3) && !strings.Contains(verdict, "reachable")
 	})
 }

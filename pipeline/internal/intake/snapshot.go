@@ -24,6 +24,8 @@ type Snapshot struct {
 	Rate    float64       // offsets stored per second
 	CatchUp time.Duration // until Behind is 0; 0 if it does not get there at this rate
 
+	FlushAge time.Duration // for which records that were read may wait for their commit
+
 	Offsets, Records, Gaps int64        // stored by this process
 	Dedup                  *DedupCounts // nil without deduplication
 
@@ -83,7 +85,7 @@ func (s *Intake) Snapshot(ctx context.Context) (snap Snapshot, ok bool) {
 
 func (c *ingest) snapshot(now time.Time) Snapshot {
 	snap := Snapshot{At: now, Topics: c.topics, StartError: c.startFailures.any(), Offsets: c.meter.Done, Records: c.records, Gaps: c.gaps.Load(), Dedup: c.dedup(),
-		InFlight: c.budget.InFlight(), Budget: c.budget.Cap, BudgetFull: !c.waiting.empty(), Leaving: !c.leaving.IsZero()}
+		InFlight: c.budget.InFlight(), Budget: c.budget.Cap, BudgetFull: !c.waiting.empty(), Leaving: !c.leaving.IsZero(), FlushAge: c.opt.Flush.Age}
 	for _, id := range slices.SortedFunc(maps.Keys(c.parts), record.Partition.Compare) {
 		snap.Partitions = append(snap.Partitions, c.partition(c.parts[id]))
 	}
