@@ -47,6 +47,7 @@ func (n *Node) fullStatus() Status {
 	if st.Cluster, err = n.part.status(); err != nil {
 		n.log.Error("cannot get the cluster status", "error", err)
 	}
+	st.showClusterFault()
 	n.mu.Lock()
 	st.Node.Waiting, st.Node.Unapplied = n.waiting, n.unapplied
 	n.mu.Unlock()
