@@ -45,6 +45,7 @@ type scene struct {
 	hides    string   // text that it must not contain
 	idle     bool     // no records have arrived in its history
 	query    string   // of the page's address
+	events   []events.Event
 }
 
 func sec(s float64) *float64 { return &s }
@@ -128,10 +129,28 @@ var scenes = []scene{
 		shows: []string{"lake.topic_0500", "lake.topic_0999", "Showing all 1,000."}, hides: "names contain"},
 	{name: "sink-tables-filtered", parts: 24, nodes: 3, level: "bad", young: true, stream: thousandTables, sentence: blockedTable, query: "?tables=TOPIC_050",
 		shows: []string{"lake.topic_0500", "10 of 1,000 names contain “TOPIC_050”."}, hides: "<td>lake.&lt;b&gt;bills"},
-	{name: "node-lost", parts: 24, nodes: 3, level: "warn", lost: "node-3", sentence: "orders: 8 partitions are not assigned to a reachable node, including orders/2."},
+	{name: "node-lost", parts: 24, nodes: 3, level: "warn", lost: "node-2", sentence: "orders: 8 partitions are not assigned to a reachable node, including orders/1.",
+		shows: []string{"<td>node-2</td><td>failed</td><td>worker, voter</td><td></td></tr></tbody>", ">3 minutes ago</time></p>"}},
+	{name: "catalog-down", parts: 24, nodes: 3, level: "warn", young: true, stream: failingTables,
+		sentence: "orders: sink lake unavailable; retrying: 60 of 60 tables failing: all 3 nodes: " + catalogDown + "; 870,000 records pending, safe in raw.",
+		events: []events.Event{{Time: time.Now(), Count: 60, Level: "WARN", Text: "commit failed", Tables: []string{"a", "b", "c", "<b>d"},
+			About: map[string]string{"error": strings.Repeat("an operation: ", 9) + strings.Repeat("x", 70)}}},
+		shows: []string{"<b class=\"warn\">commit failed (60 times)</b><details><summary>4 tables · xxx", "<span>tables a, b, c, &lt;b&gt;d · an operation"}},
 }
 
-const blockedTable = "orders: sink lake blocked: all 3 nodes: table lake.<b>bills: access denied; 870,000 records pending, safe in raw."
+const blockedTable = "orders: sink lake blocked: 1 of 1,000 tables failing: all 3 nodes: table lake.<b>bills: access denied; 870,000 records pending, safe in raw."
+
+const catalogDown = "the catalog is failing or overloaded (HTTP 503); check its health"
+
+// failingTables gives the first sink tables that all fail alike.
+func failingTables(s *pipeline.Status) {
+	k := &s.Sinks[0]
+	k.State, k.Backoff, k.Summary, k.LastError = "waiting", 10, catalogDown, "read table lake.t0: HTTP 503"
+	k.Tables = &pipeline.SinkTables{}
+	for i := range 60 {
+		k.Tables.Listed = append(k.Tables.Listed, pipeline.SinkTable{Name: fmt.Sprint("lake.t", i), State: "waiting", Summary: catalogDown, LastError: "HTTP 503"})
+	}
+}
 
 // thousandTables gives the first sink a blocked table, one that is being opened, and many live ones.
 func thousandTables(s *pipeline.Status) {
@@ -184,7 +203,8 @@ func (s *scene) overview(tables string) any {
 		"streams": []pipeline.Status{merged}}
 	if s.nodes > 0 {
 		voters, tolerance := s.nodes, (s.nodes-1)/2
-		c := cluster.Status{Name: "prod", Size: s.nodes, State: "ok", Leader: "node-1", Term: 7, Voters: &voters, Tolerance: &tolerance}
+		c := cluster.Status{Name: "prod", Size: s.nodes, State: "ok", Leader: "node-1", Term: 7, Voters: &voters, Tolerance: &tolerance,
+			Backup: &cluster.BackupStatus{Last: new(time.Now().Add(-3 * time.Minute))}}
 		for i := range s.nodes {
 			m := cluster.MemberStatus{ID: fmt.Sprintf("node-%d", i+1), State: "active", Roles: []string{"worker", "voter"}}
 			if m.ID == s.lost {
@@ -231,7 +251,7 @@ func (s *scene) happened() any {
 	if s.down > 0 {
 		list = append([]events.Event{{Time: ago(11), Count: 4, Level: "WARN", Text: "sink unavailable; retrying", About: map[string]string{"stream": "orders", "sink": "db", "reason": "connection refused"}}}, list...)
 	}
-	return list
+	return append(s.events, list...)
 }
 
 // serve returns the URL of a page with this overview, and the scene's history and events.

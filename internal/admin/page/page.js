@@ -8,6 +8,7 @@ let asked = 0; // when the last hour and the events were asked for
 let shown = []; // the streams of the last response
 let shownPattern = ""; // the tablePattern that it was asked with
 const opened = new Map(); // streams that somebody has opened or closed
+const expanded = new Set(); // the keys of the events whose full text somebody has opened
 const drawn = new Map(); // stream → its plots
 
 // set changes a text only where it differs, so that a screen reader says what is new and nothing else.
@@ -19,7 +20,7 @@ function set(id, text, kind) {
 
 function show(now) {
   const c = now.cluster, said = whole(now.streams);
-  const nodes = c ? ` · cluster ${c.name}, ${quorum(c).text}` : "";
+  const nodes = c ? ` · cluster ${c.name}, ${c.mend ? "needs an operator" : quorum(c).text}` : "";
   set("facts", `${now.node.id} · ${now.version} · up for ${duration(now.node.uptime_s)}${nodes}`);
   document.title = `${said.level === "good" ? "" : "! "}${now.node.id} - twgd`;
   // Numbers in the sentence change all the time; it is announced again when the words do.
@@ -99,13 +100,27 @@ function plot(d, name) {
   }));
 }
 
+// age shows how long ago something was, with the exact time as a tooltip.
+function age(time) {
+  const e = element("time", ago(time));
+  e.dateTime = time;
+  e.title = new Date(time).toLocaleString();
+  return e;
+}
+
+// expandable shows a short text that opens to the full one. It stays open when the events are replaced.
+function expandable(key, short, full) {
+  const e = element("details", undefined, undefined, element("summary", short), element("span", full));
+  e.open = expanded.has(key);
+  e.addEventListener("toggle", () => e.open ? expanded.add(key) : expanded.delete(key));
+  return e;
+}
+
 function showEvents(list) {
   const items = list.slice(0, 12).map(e => {
-    const {summary, details} = summarize(e);
-    const when = element("time", new Date(e.time).toLocaleTimeString([], {hour: "2-digit", minute: "2-digit"}));
-    when.dateTime = e.time;
-    when.title = new Date(e.time).toLocaleString();
-    return element("li", undefined, undefined, when, element("div", undefined, "event", element("b", summary, {WARN: "warn", ERROR: "bad"}[e.level]), element("span", details)));
+    const {summary, details, full} = summarize(e);
+    const text = full ? expandable(e.text + (e.since || e.time), details, full) : element("span", details);
+    return element("li", undefined, undefined, age(e.time), element("div", undefined, "event", element("b", summary, {WARN: "warn", ERROR: "bad"}[e.level]), text));
   });
   document.querySelector("#events ul").replaceChildren(...(items.length > 0 ? items : [element("li", "No events.")]));
 }
@@ -114,13 +129,13 @@ function showCluster(now, c) {
   const section = document.getElementById("cluster"), said = quorum(c);
   section.hidden = false;
   const reads = (id) => now.streams.reduce((n, s) => n + s.partitions.filter(p => p.node === id || now.nodes.length === 1).length, 0);
-  const rows = (c.members || []).map(m => {
+  const rows = departedLast(c.members || []).map(m => {
     const node = now.nodes.find(n => n.id === m.id);
-    return [m.id, m.state, (m.roles || []).join(", ") + (m.id === c.leader ? ", leader" : ""), node && !node.error ? count(reads(m.id)) : "?"];
+    return [m.id, m.state, (m.roles || []).join(", ") + (m.id === c.leader ? ", leader" : ""), node && !node.error ? count(reads(m.id)) : hasDeparted(m) ? "" : "?"];
   });
   section.lastElementChild.replaceChildren(element("p", said.text, said.level), ...(c.alarms || []).map(a => element("p", inWords(a), "warn")),
     table("Cluster nodes", ["node", "state", "roles", "partitions"], rows),
-    ...(c.backup ? [element("p", `Last backup: ${c.backup.last || "none"}${c.backup.error ? "; the last attempt failed: " + c.backup.error : ""}`, "note")] : []));
+    ...(c.backup ? [element("p", "Last backup: ", "note", c.backup.last ? age(c.backup.last) : "none", c.backup.error ? "; the last attempt failed: " + c.backup.error : "")] : []));
 }
 
 function trouble(text) {

@@ -28,7 +28,7 @@ const perSecond = (rate) => `${count(Math.round(rate))} records/s`;
 
 const findingLevel = (f) => f.class === "doubt" ? "warn" : "bad";
 const sinkLevel = (k) => k.audit?.state === "failed" || k.findings?.some(f => findingLevel(f) === "bad") ? "bad" : (k.findings || k.misfits || k.merged_rows || k.audit?.falling_behind) && k.state !== "blocked" ? "warn" : stateLevels[k.state] || "good";
-const rawLevel = (s) => s.behind_records === null ? "" : s.behind_records > 5 * s.rate ? "work" : "good";
+const rawLevel = (s) => s.behind_records === null ? "" : s.behind_records - (s.buffered_records || 0) > 5 * s.rate ? "work" : "good";
 
 // sinkLines returns the lines below the name of a sink.
 function sinkLines(s, k) {

@@ -39,8 +39,11 @@ function newSinkTables(sink) {
   return section;
 }
 
-// tableRows returns the row of a table, and another one if it has a problem.
-function tableRows(t) {
+// tableCause is equal for the tables that fail alike, although their errors name them.
+const tableCause = (t) => t.summary || t.last_error?.split(t.name + ": ").at(-1);
+
+// tableRows returns the row of a table in a list, and another one for its problem, unless the table before it has the same.
+function tableRows(t, i, list) {
   const level = t.damaged ? "bad" : t.state === "unknown" ? "warn" : stateLevels[t.state];
   const commit = element("td", t.last_commit_s === null ? "none seen" : `${duration(t.last_commit_s)} ago`, "number");
   if (t.last_commit_s === null) commit.title = "No node has committed to this table since it started to fill it.";
@@ -48,7 +51,7 @@ function tableRows(t) {
   complete.title = t.complete_held_by || "";
   const row = element("tr", undefined, undefined, element("td", t.name), element("td", t.damaged ? "damaged" : t.state, level),
     element("td", count(t.behind_records), "number"), element("td", duration(t.behind_s), "number"), commit, complete);
-  if (!t.last_error) return [row];
+  if (!t.last_error || i > 0 && tableCause(list[i - 1]) === tableCause(t)) return [row];
   const problem = element("td", (t.summary || t.last_error) + (t.for_s === undefined ? "" : ` (for ${duration(t.for_s)})`), "problem");
   problem.colSpan = 6;
   problem.title = t.last_error;

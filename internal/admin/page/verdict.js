@@ -6,11 +6,16 @@ function quorum(c) {
   const kept = c.failure_tolerance === null ? "" : c.failure_tolerance > 0 ? `, tolerates ${c.failure_tolerance} node ${c.failure_tolerance === 1 ? "failure" : "failures"}` : ", tolerates no node failure";
   switch (c.state) {
   case "no_quorum": return words("bad", `no quorum: ingestion continues, recovery is paused. ${c.mend || c.waiting || ""}`);
-  case "founding": case "restoring": return words("work", `${c.state}: ${c.waiting || "in progress"}`);
+  case "founding": case "restoring": return c.mend ? words("bad", c.mend) : words("work", `${c.state}: ${c.waiting || "in progress"}`);
   case "degraded": return words("warn", `degraded${kept} (configured size ${c.size})`);
   }
   return words("good", `healthy${kept}`);
 }
+
+const hasDeparted = (member) => member.state === "left" || member.state === "failed";
+
+// departedLast sorts a copy of a cluster's members, and otherwise keeps their order.
+const departedLast = (members) => [...members].sort((a, b) => hasDeparted(a) - hasDeparted(b));
 
 const levels = ["good", "work", "warn", "bad"];
 const health = {good: "ok", work: "busy", warn: "warning", bad: "error"};
@@ -61,13 +66,37 @@ const reasons = {decode: "decoding failed", contract: "value does not fit its co
 // inWords spells out the code with which an alarm begins, such as disk_hangs.
 const inWords = (text) => text.replace(/^disk_(?=\w+:)/, "disk ");
 
-// summarize splits an event into its first clause and the details.
+// shortCause returns the end of a long error, where its cause is. The operations that have failed come before that.
+function shortCause(text) {
+  const most = 80;
+  if (text.length <= most) return text;
+  const [line] = text.split("\n"), clauses = line.split(": ");
+  while (clauses.length > 1 && clauses.join(": ").length > most) clauses.shift();
+  const cause = clauses.join(": ");
+  return cause.length > most ? cause.slice(0, most) + "…" : cause;
+}
+
+// nameAll lists things of a kind, and nameOrCount counts them instead if they are many.
+const nameAll = (kind, names) => names.length === 0 ? "" : `${kind}${names.length > 1 ? "s" : ""} ${names.join(", ")}`;
+const nameOrCount = (kind, names) => names.length > 3 ? `${count(names.length)} ${kind}s` : nameAll(kind, names);
+
+// summarize splits an event into its first clause, short details, and the full ones if they say more.
 function summarize(e) {
   const about = e.about || {}, given = (...keys) => keys.filter(k => about[k]);
   const [, summary, rest] = inWords(e.text).match(/^(.*?)(?:(?:[:;.] |, (?=so ))(.*))?$/s);
-  const details = [e.nodes ? `nodes ${e.nodes.join(", ")}` : e.node && `node ${e.node}`, given("stream", "sink", "topic", "partition").map(k => `${k} ${about[k]}`).join(", "), rest,
-    ...given("key", "field", "reason", "detail", "error", "columns").map(k => k === "reason" && reasons[about[k]] || about[k])];
-  return {summary: summary + (e.count > 1 ? ` (${e.count} times)` : ""), details: details.filter(d => d).join(" · ")};
+  const nodes = e.nodes || (e.node ? [e.node] : []), tables = e.tables || given("table").map(k => about[k]);
+  const subject = given("stream", "sink", "topic", "partition").map(k => `${k} ${about[k]}`).join(", ");
+  const causes = given("key", "field", "reason", "detail", "error", "columns").map(k => k === "reason" && reasons[about[k]] || about[k]);
+  const describe = (list, texts) => [list("node", nodes), subject, list("table", tables), rest, ...texts].filter(d => d).join(" · ");
+  const details = describe(nameOrCount, causes.map(shortCause)), full = describe(nameAll, causes);
+  return {summary: summary + (e.count > 1 ? ` (${e.count} times)` : ""), details, ...(full === details ? {} : {full})};
+}
+
+// ago says how long before now a time in RFC 3339 was.
+function ago(time, now = Date.now()) {
+  const seconds = (now - Date.parse(time)) / 1000;
+  const [unit, length] = [["day", 86400], ["hour", 3600], ["minute", 60]].find(([, length]) => seconds >= length) || [];
+  return unit ? new Intl.RelativeTimeFormat("en").format(-Math.floor(seconds / length), unit) : "just now";
 }
 
 // existing is how many partitions a stream has, whoever reads them.

@@ -12,6 +12,12 @@ q({state: "ok"}, "good", "tolerates 1 node failure");
 q({state: "degraded", failure_tolerance: 0}, "warn", "degraded, tolerates no node failure (configured size 3)");
 q({state: "no_quorum", failure_tolerance: null, mend: "start n2"}, "bad", "recovery is paused. start n2");
 q({state: "founding", failure_tolerance: null, waiting: "for n1"}, "work", "founding: for n1");
+q({state: "restoring", failure_tolerance: null, waiting: "for n1", mend: "run twgd restore"}, "bad", "run twgd restore");
+
+assert.deepStrictEqual(departedLast(["left", "active", "failed", "joining"].map(state => ({state}))).map(m => m.state), ["active", "joining", "left", "failed"]);
+for (const [seconds, text] of [[-5, "just now"], [59, "just now"], [60, "1 minute ago"], [200, "3 minutes ago"], [7300, "2 hours ago"], [200000, "2 days ago"]]) {
+  assert.strictEqual(ago("1970-01-01T00:00:00Z", 1000 * seconds), text);
+}
 
 const stream = (name, level, text, rate) => ({name, rate, partitions: [], topics: {t: 3}, verdict: {level, text}});
 function w(level, text, rest, ...streams) {
@@ -40,6 +46,10 @@ for (const [sole, name] of [[false, "raw"], [true, "read"]]) assert.strictEqual(
 assert.deepStrictEqual(summarize({text: "sink unavailable; retrying", count: 4, about: {stream: "a", sink: "db", reason: "refused"}}),
   {summary: "sink unavailable (4 times)", details: "stream a, sink db · retrying · refused"});
 assert.deepStrictEqual(summarize({text: "disk_hangs: check it", node: "twgd-2"}), {summary: "disk hangs", details: "node twgd-2 · check it"});
+const error = "iceberg: commit the rows of three nodes to table shop.a_table_with_a_long_name: the catalog returned HTTP 503: busy";
+assert.deepStrictEqual(summarize({text: "commit failed", count: 9, nodes: ["a", "b"], tables: ["t1", "t2", "t3", "t4"], about: {table: "t4", error}}),
+  {summary: "commit failed (9 times)", details: "nodes a, b · 4 tables · the catalog returned HTTP 503: busy", full: "nodes a, b · tables t1, t2, t3, t4 · " + error});
+assert.strictEqual(summarize({text: "rows lost", about: {sink: "lake", table: "t1"}}).details, "sink lake · table t1");
 assert.strictEqual(summarize({text: "records rejected", about: {reason: "dq"}}).details, "rule or expression of a table");
 assert.deepStrictEqual(summarize({text: "configuration changed", about: {key: "node.log.level"}}), {summary: "configuration changed", details: "node.log.level"});
 
