@@ -11,12 +11,12 @@ import (
 // showClusterFault makes the verdict of each stream an error while the cluster needs an operator. Without a leader, a node
 // cannot ask the others, so a stream's own verdict would blame their partitions. It is kept only if the stream has
 // a fault of its own.
-func (st *Status) showClusterFault() {
+func (st *Status) showClusterFault(streams []pipeline.Config) {
 	var c cluster.Status
 	if json.Unmarshal(st.Cluster, &c) != nil || c.Mend == "" {
 		return
 	}
-	fault := c.Mend + duplicatesWarning(st.Streams)
+	fault := c.Mend + duplicatesWarning(streams)
 	if c.State == "no_quorum" {
 		fault = "the cluster has no quorum: " + fault
 	}
@@ -31,12 +31,13 @@ func (st *Status) showClusterFault() {
 }
 
 // duplicatesWarning returns a clause that names the streams which drop duplicates, or "" if there are none. A headline
-// shows the verdict of only one stream, so each verdict names them all.
-func duplicatesWarning(streams []pipeline.Status) string {
+// shows the verdict of only one stream, so each verdict names them all. It reads the configuration, because a stream
+// that is still starting reports no deduplication.
+func duplicatesWarning(streams []pipeline.Config) string {
 	var names []string
 	for i := range streams {
-		if d := streams[i].Dedup; d != nil && d.Mode == "drop" {
-			names = append(names, streams[i].Name)
+		if streams[i].Dedup.Mode == "drop" {
+			names = append(names, streams[i].DisplayName())
 		}
 	}
 	if len(names) == 0 {

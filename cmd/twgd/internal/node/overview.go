@@ -119,7 +119,7 @@ func (n *Node) overview(ctx context.Context, query url.Values) any {
 		st := &out.Streams[i]
 		st.Verdict = warnOfDifference(st.Verdict, difference(names[i], compared))
 	}
-	out.showClusterFault()
+	out.showClusterFault(n.applied().Streams)
 	listTables(out.Streams, query.Get(TablesParameter))
 	return &out
 }

@@ -47,7 +47,7 @@ func (n *Node) fullStatus() Status {
 	if st.Cluster, err = n.part.status(); err != nil {
 		n.log.Error("cannot get the cluster status", "error", err)
 	}
-	st.showClusterFault()
+	st.showClusterFault(n.applied().Streams)
 	n.mu.Lock()
 	st.Node.Waiting, st.Node.Unapplied = n.waiting, n.unapplied
 	n.mu.Unlock()
