@@ -165,7 +165,7 @@ func TestTableWithoutRecordIDsRefusesARecreatedTopic_Long(t *testing.T) {
 	r.Send(named(4, "new"))
 	r.node.Start()
 	r.node.WaitUntil("three blocked sinks", patience, func(harness.StreamStatus) bool {
-		_, status := r.node.Ask("status")
+		_, status := r.node.Ask("status", "--all")
 		return strings.Count(status, "set metadata: key") >= 3
 	})
 	r.node.Kill()

@@ -145,7 +145,7 @@ func TestARunningNode_Slow(t *testing.T) {
 	if code, _ := l.get("/live"); code != 200 {
 		t.Error("it is not live")
 	}
-	l.wants(exit.Done, []string{"stream orders: running", "orders/0", "lake"}, "status", "-c", file)
+	l.wants(exit.Done, []string{"stream orders: running", "orders/0", "lake"}, "status", "--all", "-c", file)
 	l.wants(exit.Done, []string{"orders  lake  0"}, "recover", "-c", file)
 	l.wants(exit.Done, []string{"nothing to replay"}, "recover", "-c", file, "--sink", "lake", "--from", "0", "--to", "3")
 	l.wants(exit.Usage, []string{`no sink "db"`}, "recover", "-c", file, "--sink", "db", "--from", "0", "--to", "3")
@@ -352,8 +352,8 @@ func TestPartitionIsHeldUntilAnOperatorDecides_Slow(t *testing.T) {
 	if _, body := l.get("/metrics"); !strings.Contains(body, `twg_source_held{partition="0",stream="orders",topic="orders"} 1`) {
 		t.Error("no metric says that the partition is held")
 	}
-	advice := regexp.MustCompile("`twgd raw resume --skip-to 6` resumes without further loss( \\(for \\w+\\))?; the audit of the stream has failed\n  partition ")
-	if out := l.wants(exit.Done, []string{"  orders/0: retention deleted"}, "status", "-c", file); !advice.MatchString(out) {
+	advice := regexp.MustCompile("`twgd raw resume --skip-to 6` resumes without further loss( \\(for \\w+\\))?; the audit of the stream has failed\n")
+	if out := l.wants(exit.Done, []string{"ERROR: orders: orders/0: retention deleted"}, "status", "-c", file); !advice.MatchString(out) {
 		t.Errorf("the status lacks the advice:\n%s", out)
 	}
 	resume := func(code int, text, to string, more ...string) {
@@ -406,7 +406,7 @@ func TestAnotherCluster_Slow(t *testing.T) {
 		code, body := l.get("/ready")
 		return code == 503 && strings.Contains(body, "reads Kafka cluster")
 	})
-	l.wants(exit.Done, []string{"stream orders: blocked", "  stream orders reads Kafka cluster"}, "status", "-c", file)
+	l.wants(exit.Done, []string{"stream orders: blocked", "ERROR: orders: stream orders reads Kafka cluster"}, "status", "-c", file)
 }
 
 // Commands for a stopped node are refused while the node runs.

@@ -19,7 +19,7 @@ func TestSizesFollowTheMemoryLimit(t *testing.T) {
 	l.wants(exit.Done, []string{sum, "limit of 1024 MiB"}, "validate", "-c", file)
 	l.start(file)
 	l.until("the budget is scaled", func() bool { return l.status().Budget>>20 == 6 })
-	l.wants(exit.Done, []string{"of 1024 MiB; budgets and queues are scaled to 10.", "configured sizes do not fit", "bottleneck: none; flow control: normal"}, "status", "-c", file)
+	l.wants(exit.Done, []string{"of 1024 MiB; budgets and queues are scaled to 10.", "configured sizes do not fit", "bottleneck: none; flow control: normal"}, "status", "--all", "-c", file)
 	_, metrics := l.get("/metrics")
 	for _, want := range []string{"twg_memory_limit_bytes 1.073741824e+09", `twg_bottleneck{sink="",stage="source",stream="orders"} 1`, `twg_ingest_pressure{stream="orders"} 0`} {
 		if !strings.Contains(metrics, want+"\n") {

@@ -20,7 +20,7 @@ func TestStatusAndTopShowMisfitsAndEscapeFieldNames(t *testing.T) {
 			Misfits: []pipeline.MisfitStatus{{Topic: "t", Field: field, Values: 2606, Outcome: "extra"}}}}}}}}
 	happened := []events.Event{{Text: "new columns", About: map[string]string{"columns": field}}}
 	var status strings.Builder
-	if err := writeStatus(&status, st, happened, true); err != nil {
+	if err := new(statusReport).write(&status, st, happened); err != nil {
 		t.Fatal(err)
 	}
 	top := (&topView{st: st, was: new(history.History), happened: happened, width: 200}).lines()

@@ -90,55 +90,71 @@ func tableProblem(t *pipeline.SinkTable, text string) string {
 	return fmt.Sprintf("%s (for %s)", text, duration(t.For))
 }
 
-// writeSinkTables prints the listed tables of a stream's sinks, and their errors below them.
-func writeSinkTables(to io.Writer, s *pipeline.Status, pattern string) error {
+// mostExceptions is how many partitions of a stream, or tables of a sink, `twgd status` lists by default.
+const mostExceptions = 5
+
+// sinkTables prints the tables of a stream's sinks, and their errors below them. Unless all are wanted, it leaves out the
+// sound ones. pattern is what the node has selected the tables with.
+func (r *statusReport) sinkTables(s *pipeline.Status, pattern string) error {
 	for _, k := range s.Sinks {
 		if k.Tables == nil {
 			continue
 		}
-		fmt.Fprintf(to, "  %s: %s\n", k.Name, tableTotals(k.Tables))
-		w := tabwriter.NewWriter(to, 2, 0, 2, ' ', 0)
-		if len(k.Tables.Listed) > 0 {
-			fmt.Fprintln(w, "    table\tstate\tbehind\tdelay\tlast commit\tcomplete through")
-		}
-		for _, t := range k.Tables.Listed {
-			fmt.Fprintf(w, "    %s\t%s\t%s\t%s\t%s\t%s\n", termtext.Line(t.Name), tableState(&t), t.Behind, duration(t.Delay), lastCommit(&t), completeThrough(&t))
-		}
-		if err := w.Flush(); err != nil {
-			return err
-		}
-		if text := unlistedTables(k.Tables, len(k.Tables.Listed), pattern); text != "" {
-			fmt.Fprintln(to, "   ", text)
-		}
-		for _, same := range byError(k.Tables.Listed) {
-			t := &same[0]
-			if pattern == "" && strings.Contains(s.Verdict.Text, t.LastError) {
+		fmt.Fprintf(r, "  %s: %s\n", k.Name, tableTotals(k.Tables))
+		listed := k.Tables.Listed
+		shown := listed
+		if !r.all {
+			listed = slices.DeleteFunc(slices.Clone(listed), func(t pipeline.SinkTable) bool { return tableState(&t) == "live" })
+			shown = listed[:min(len(listed), mostExceptions)]
+			if len(shown) == 0 {
 				continue
 			}
-			names := t.Name
-			if len(same) > 1 {
-				names += fmt.Sprintf(" and %d more", len(same)-1)
-			}
-			fmt.Fprintln(to, "   ", termtext.Line(names+": "+tableProblem(t, t.LastError)))
 		}
+		if err := writeTableRows(r, shown); err != nil {
+			return err
+		}
+		if text := unlistedTables(k.Tables, len(shown), pattern); text != "" {
+			fmt.Fprintln(r, "   ", text)
+		}
+		r.tableErrors(listed)
 	}
 	return nil
 }
 
-// byError groups the tables that have the same error, in the order of the list. It leaves out those without one.
-func byError(tables []pipeline.SinkTable) (groups [][]pipeline.SinkTable) {
-	index := map[string]int{}
-	for _, t := range tables {
-		if t.LastError == "" {
-			continue
-		}
-		if _, known := index[t.LastError]; !known {
-			index[t.LastError] = len(groups)
-			groups = append(groups, nil)
-		}
-		groups[index[t.LastError]] = append(groups[index[t.LastError]], t)
+func writeTableRows(to io.Writer, tables []pipeline.SinkTable) error {
+	w := tabwriter.NewWriter(to, 2, 0, 2, ' ', 0)
+	if len(tables) > 0 {
+		fmt.Fprintln(w, "    table\tstate\tbehind\tdelay\tlast commit\tcomplete through")
 	}
-	return groups
+	for _, t := range tables {
+		fmt.Fprintf(w, "    %s\t%s\t%s\t%s\t%s\t%s\n", termtext.Line(t.Name), tableState(&t), t.Behind, duration(t.Delay), lastCommit(&t), completeThrough(&t))
+	}
+	return w.Flush()
+}
+
+// tableErrors prints one error for each cause. Unless all are wanted, it leaves out the causes that are printed already.
+func (r *statusReport) tableErrors(tables []pipeline.SinkTable) {
+	cause := func(t pipeline.SinkTable) string {
+		if r.all {
+			return afterTable(t.LastError, t.Name)
+		}
+		return cmp.Or(t.Summary, afterTable(t.LastError, t.Name))
+	}
+	for _, same := range groupBy(tables, cause) {
+		t := &same[0]
+		if r.all || !r.has(cause(*t)) {
+			fmt.Fprintln(r, "   ", termtext.Line(andMore(t.Name, len(same)-1)+": "+tableProblem(t, t.LastError)))
+		}
+	}
+}
+
+// afterTable returns the part of an error that follows the name of its table, or all of it if it names none.
+func afterTable(text, table string) string {
+	_, cause, found := strings.Cut(text, table+": ")
+	if table == "" || !found {
+		return text
+	}
+	return cause
 }
 
 // writeOnlyTables is the text of `twgd status --tables`.
@@ -151,13 +167,15 @@ func writeOnlyTables(to io.Writer, st *node.Overview, pattern string) error {
 	if len(streams) == 0 {
 		fmt.Fprintln(to, "no sink reports its tables; only running sinks with a table for each topic do, from twgd 0.6.0 on")
 	}
+	r := &statusReport{all: true}
 	for i := range streams {
-		fmt.Fprintf(to, "stream %s: %s\n", streams[i].Name, streams[i].State)
-		if err := writeSinkTables(to, &streams[i], pattern); err != nil {
+		fmt.Fprintf(r, "stream %s: %s\n", streams[i].Name, streams[i].State)
+		if err := r.sinkTables(&streams[i], pattern); err != nil {
 			return err
 		}
 	}
-	return nil
+	_, err := r.WriteTo(to)
+	return err
 }
 
 const (

@@ -31,18 +31,17 @@ func overviewOfTables() *node.Overview {
 	return &node.Overview{Status: node.Status{Streams: []pipeline.Status{{Name: "shop", State: "running", Sinks: []pipeline.SinkStatus{{Name: "lake", Tables: tables}}}}}}
 }
 
-func TestStatusListsTheWorstTables(t *testing.T) {
+func TestStatusListsOnlyTheTablesThatAreNotLive(t *testing.T) {
 	const want = `
   lake: 1000 tables (1 blocked, 1 behind, 998 live)
     table                                 state    behind  delay  last commit  complete through
     bills\x1b[2J\t                        blocked  1200    1m35s  2m30s ago    -
     s3://a-bucket/with/a/long/path/users  behind   ?       ?      none seen    -
-    orders                                live     3       2s     12s ago      -
-    and 997 more; --tables TEXT filters by name, and --tables '*' lists all
+    and 998 more; --tables TEXT filters by name, and --tables '*' lists all
     bills\x1b[2J\t: 403\nForbidden (for 1m30s)
 `
 	var out strings.Builder
-	if err := writeStatus(&out, overviewOfTables(), nil, true); err != nil || !strings.Contains(out.String(), want) {
+	if err := new(statusReport).write(&out, overviewOfTables(), nil); err != nil || !strings.Contains(out.String(), want) {
 		t.Errorf("got\n%s\nwant%s%v", &out, want, err)
 	}
 }

@@ -51,7 +51,7 @@ func TestStreamWithoutRawCommitsWhatItsSinkHas(t *testing.T) {
 	l.produce("secret-a", "secret-b", "secret-c")
 	stop := l.start(file)
 	l.until("the sink has queued the records", func() bool { st := l.status(); return st.Sole && st.Sinks[0].Behind == 3 })
-	l.wants(exit.Done, []string{"partition  read  committed"}, "status", "-c", file)
+	l.wants(exit.Done, []string{"partition  read  committed"}, "status", "--all", "-c", file)
 	if at := l.groupOffset(); at > 0 {
 		t.Errorf("offset %d was committed before a file was written", at)
 	}

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,7 +16,6 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"github.com/stream-arrow/twgd/cluster"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/node"
 	"github.com/stream-arrow/twgd/internal/admin"
@@ -29,10 +27,12 @@ import (
 )
 
 func (prog *Program) statusCommand() *cobra.Command {
-	return watchable(withTablesFlag(prog.asking(&cobra.Command{
+	cmd := watchable(withTablesFlag(prog.asking(&cobra.Command{
 		Use: "status -c FILE", Short: "Show the status of streams, sinks and the cluster",
-		Example: "  twgd status -c twgd.yaml\n  twgd status -c twgd.yaml --tables orders",
+		Example: "  twgd status -c twgd.yaml\n  twgd status -c twgd.yaml --all\n  twgd status -c twgd.yaml --tables orders",
 	}, showStatus)))
+	cmd.Flags().Bool("all", false, "list every stream, partition and table, instead of only those that need attention")
+	return cmd
 }
 
 // answerFor is how long the node may take to answer.
@@ -79,8 +79,16 @@ func get[T any](ctx context.Context, c *admin.Client, view string) (v T, body js
 func showStatus(ctx context.Context, cmd *cobra.Command, c *admin.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, answerFor)
 	defer cancel()
+	all, err := cmd.Flags().GetBool("all")
+	if err != nil {
+		return err
+	}
 	pattern := tablePattern(cmd)
-	st, body, err := get[node.Overview](ctx, c, overviewWith(pattern))
+	view := overviewWith(pattern)
+	if all && pattern == "" {
+		view = overviewWith("*")
+	}
+	st, body, err := get[node.Overview](ctx, c, view)
 	if err != nil {
 		return err
 	}
@@ -89,81 +97,9 @@ func showStatus(ctx context.Context, cmd *cobra.Command, c *admin.Client) error 
 			return writeOnlyTables(to, &st, pattern)
 		}
 		happened, _, err := get[[]events.Event](ctx, c, "events")
-		return errors.Join(err, writeStatus(to, &st, happened, term.IsTerminal(int(os.Stdout.Fd()))))
+		report := statusReport{all: all, terminal: term.IsTerminal(int(os.Stdout.Fd()))}
+		return errors.Join(err, report.write(to, &st, happened))
 	})
-}
-
-// shownEvents is how many events `twgd status` ends with.
-const shownEvents = 5
-
-func writeStatus(to io.Writer, st *node.Overview, happened []events.Event, terminal bool) error {
-	streams := problemsFirst(st.Streams)
-	writeHeadline(to, streams)
-	fmt.Fprintf(to, "node %s, twgd %s, up %s\n", st.Node.ID, st.Version, time.Duration(st.Node.Uptime)*time.Second)
-	if st.Node.Memory != nil {
-		fmt.Fprintln(to, " ", st.Node.Memory)
-	}
-	for _, n := range st.Nodes {
-		if len(n.Waiting) > 0 {
-			fmt.Fprintf(to, "  %s: restart required to apply %s\n", n.ID, strings.Join(n.Waiting, ", "))
-		}
-		if n.Error != "" {
-			fmt.Fprintf(to, "  %s is unreachable and not included below: %s\n", n.ID, n.Error)
-		} else if n.Config == node.ConfigUnknown {
-			fmt.Fprintf(to, "  %s: configuration not compared, because it runs twgd %s\n", n.ID, n.Version)
-		}
-		if n.Unapplied != "" {
-			fmt.Fprintf(to, "  %s: configuration not applied: %s\n", n.ID, termtext.Line(n.Unapplied))
-		}
-	}
-	if err := writeStreamSummary(to, streams); err != nil {
-		return err
-	}
-	if terminal && len(streams) > mostDetailed {
-		fmt.Fprintln(to, "\nfor partitions and sinks, add `| less`")
-		streams = nil
-	}
-	if len(st.Cluster) > 0 && string(st.Cluster) != "null" {
-		var c cluster.Status
-		if err := json.Unmarshal(st.Cluster, &c); err != nil {
-			return fmt.Errorf("reading the cluster's status: %w", err)
-		}
-		fmt.Fprintln(to)
-		writeCluster(to, &c)
-	}
-	for i := range streams {
-		s := &streams[i]
-		fmt.Fprintf(to, "\nstream %s: %s\n  %s\n", s.Name, s.State, termtext.Line(s.Verdict.Text))
-		if s.Summary != "" {
-			fmt.Fprintln(to, "  details:", termtext.Line(s.Reason))
-		}
-		if err := writePartitions(to, s, len(st.Nodes) > 1); err != nil {
-			return err
-		}
-		if err := writeSinkStates(to, s); err != nil {
-			return err
-		}
-		if err := writeSinkTables(to, s, ""); err != nil {
-			return err
-		}
-		if err := writeTableCounts(to, s.Tables); err != nil {
-			return err
-		}
-		fmt.Fprintf(to, "  rejected rows: %s", s.Quarantine.Records)
-		if s.Quarantine.Shed > 0 {
-			fmt.Fprintf(to, ", %s of them omitted from the quarantine", s.Quarantine.Shed)
-		}
-		fmt.Fprintln(to)
-		writeDedup(to, s.Dedup)
-		writeFlow(to, s.Flow, s.Behind)
-	}
-	if len(happened) > 0 {
-		fmt.Fprintln(to, "\nrecent events")
-	}
-	for _, e := range happened[:min(len(happened), shownEvents)] {
-		fmt.Fprintf(to, "  %s  %s\n", e.Time.Local().Format(time.DateTime), eventText(&e, len(st.Nodes) > 1))
-	}
-	return nil
 }
 
 // eventText is an event as one line.
@@ -220,52 +156,6 @@ func seconds(s float64) time.Duration {
 	return time.Duration(s * float64(time.Second)).Round(time.Second)
 }
 
-// mostPartitions is how many partitions are shown: of more, those that are the furthest behind.
-const mostPartitions = 20
-
-// writePartitions prints a table. The reasons of held partitions follow below, because they are too
-// long for a column; the one that the verdict has is not repeated.
-func writePartitions(to io.Writer, s *pipeline.Status, several bool) error {
-	shown := s.Partitions
-	if len(shown) > mostPartitions {
-		shown = slices.SortedStableFunc(slices.Values(shown), func(a, b pipeline.PartitionStatus) int { return cmp.Compare(b.Lag, a.Lag) })[:mostPartitions]
-	}
-	w := tabwriter.NewWriter(to, 2, 0, 2, ' ', 0)
-	node := func(name string) string {
-		if several {
-			return "\t" + name
-		}
-		return ""
-	}
-	fmt.Fprintf(w, "  partition\t%s\tcommitted\tend\tlag%s\n", intakeLabel(s), node("node"))
-	for _, p := range shown {
-		fmt.Fprintf(w, "  %s/%d\t%s\t%s\t%s\t%s%s\n", p.Topic, p.Number, p.RawNext, p.Committed, p.End, p.Lag, node(p.Node))
-	}
-	err := w.Flush()
-	if n := len(s.Partitions) - len(shown); n > 0 {
-		fmt.Fprintf(to, "  and %d more partitions; -o json lists all\n", n)
-	}
-	for _, u := range s.Unread[:min(len(s.Unread), mostPartitions)] {
-		if u.Owner != "" {
-			fmt.Fprintf(to, "  %s/%d is not assigned to a reachable node; its last owner is %s\n", u.Topic, u.Number, termtext.Line(u.Owner))
-		}
-	}
-	for _, p := range shown {
-		if p.Adopted {
-			fmt.Fprintf(to, "  %s/%d is adopted: no source reads it\n", p.Topic, p.Number)
-		}
-	}
-	for _, p := range s.Partitions {
-		if p.Copy != nil {
-			fmt.Fprintf(to, "  copying %s\n", termtext.Line(p.Topic+": "+p.Copy.String()))
-		}
-		if p.Held != "" && !strings.Contains(s.Verdict.Text, p.Held) {
-			fmt.Fprintf(to, "  %s/%d is held: %s\n", p.Topic, p.Number, termtext.Line(p.Held))
-		}
-	}
-	return err
-}
-
 // intakeLabel names the stage between the source and the sinks.
 func intakeLabel(s *pipeline.Status) string {
 	if s.Sole {
@@ -274,7 +164,7 @@ func intakeLabel(s *pipeline.Status) string {
 	return "raw"
 }
 
-// writeSinkStates prints a table, and the sinks' errors below it.
+// writeSinkStates prints a table of the sinks.
 func writeSinkStates(to io.Writer, s *pipeline.Status) error {
 	w := tabwriter.NewWriter(to, 2, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "  sink\tstate\tcovered\tbehind\tdelay\trecords/s\tETA")
@@ -289,11 +179,12 @@ func writeSinkStates(to io.Writer, s *pipeline.Status) error {
 		}
 		fmt.Fprintf(w, "  %s\t%s\t%s\t%s\t%s\t%.0f\t%s\n", k.Name, k.State, covered, k.Behind, duration(k.Delay), k.Rate, done)
 	}
-	err := w.Flush()
+	return w.Flush()
+}
+
+// writeRemarks prints the warnings and findings of a stream that its verdict does not have.
+func writeRemarks(to io.Writer, s *pipeline.Status) {
 	for _, k := range s.Sinks {
-		if k.LastError != "" && !strings.Contains(s.Verdict.Text, k.LastError) {
-			fmt.Fprintf(to, "  %s: %s\n", k.Name, termtext.Line(k.LastError))
-		}
 		for _, warning := range k.Warnings {
 			fmt.Fprintf(to, "  %s: %s\n", k.Name, termtext.Line(warning))
 		}
@@ -308,12 +199,6 @@ func writeSinkStates(to io.Writer, s *pipeline.Status) error {
 			fmt.Fprintf(to, "  %s: the table has no column for %s\n", k.Name, termtext.Line(strings.Join(k.LeftOut, ", ")))
 		}
 	}
-	for _, line := range completenessLines(s, time.Now()) {
-		fmt.Fprintln(to, " ", line)
-	}
-	for _, line := range auditLines(s) {
-		fmt.Fprintln(to, " ", line.Text)
-	}
 	for _, line := range s.SourceWarnings {
 		fmt.Fprintln(to, "  source:", termtext.Line(line))
 	}
@@ -323,7 +208,6 @@ func writeSinkStates(to io.Writer, s *pipeline.Status) error {
 	for _, line := range misfitLines(s) {
 		fmt.Fprintln(to, " ", line)
 	}
-	return err
 }
 
 // auditLines describes the last audit of each sink, and that of raw if it adds something.
@@ -364,12 +248,17 @@ func because(reason string) string {
 	return " (" + reason + ")"
 }
 
-func writeFlow(to io.Writer, f *pipeline.FlowStatus, behind pipeline.Count) {
+// writeFlow prints what limits a stream. It prints that nothing does only with all.
+func writeFlow(to io.Writer, s *pipeline.Status, all bool) {
+	f := s.Flow
 	if f == nil {
 		return
 	}
 	stage := strings.TrimSpace(f.Bottleneck + " " + f.Sink)
-	if f.Bottleneck == flow.Source && behind <= 0 { // nothing is known to wait in the source
+	if f.Bottleneck == flow.Source && int64(s.Behind) <= s.Buffered { // nothing is known to wait in the source
+		if !all && f.Reason == "" && f.Advice == "" {
+			return
+		}
 		stage = "none"
 	}
 	fmt.Fprintf(to, "  bottleneck: %s; flow control: %s%s; ingest pressure: %.0f%%\n", stage, f.State, because(f.Reason), 100*f.Pressure)

@@ -11,7 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline"
 )
 
-// mostDetailed is the number of streams above which a terminal gets no details, since they would scroll the summary away.
+// mostDetailed is the number of troubled streams above which a terminal gets no details, since they would scroll the summary away.
 const mostDetailed = 5
 
 // health ranks and names the levels of a verdict.
@@ -32,7 +32,8 @@ func writeHeadline(to io.Writer, streams []pipeline.Status) {
 	if len(streams) == 0 {
 		return
 	}
-	if v := streams[0].Verdict; v.Level == "bad" || v.Level == "warn" {
+	v := streams[0].Verdict
+	if isProblem(v) {
 		fmt.Fprintf(to, "%s: %s: %s\n\n", health[v.Level].word, streams[0].Name, termtext.Line(v.Text))
 	}
 }
@@ -50,16 +51,42 @@ func errorDetails(s *pipeline.Status) (lines []string) {
 	return lines
 }
 
-// writeStreamSummary prints one line for each stream, if there are several.
-func writeStreamSummary(to io.Writer, streams []pipeline.Status) error {
+// mostHealthyStreams is how many healthy streams the summary lists by default.
+const mostHealthyStreams = 8
+
+// summary prints one line for each of the sorted streams, if there are several.
+func (r *statusReport) summary(streams []pipeline.Status) error {
 	if len(streams) < 2 {
 		return nil
 	}
-	w := tabwriter.NewWriter(to, 2, 0, 2, ' ', 0)
+	shown := streams
+	if !r.all {
+		shown = streams[:min(len(streams), countTroubled(streams)+mostHealthyStreams)]
+	}
+	w := tabwriter.NewWriter(r, 2, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "\nstream\thealth\trejected\tstatus")
-	for i := range streams {
-		s := &streams[i]
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", s.Name, health[s.Verdict.Level].word, s.Quarantine.Records, termtext.Line(s.Verdict.Text))
+	for i := range shown {
+		s := &shown[i]
+		text := termtext.Line(s.Verdict.Text)
+		if isProblem(s.Verdict) && s.Verdict == streams[0].Verdict {
+			text = "see the first line"
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", s.Name, health[s.Verdict.Level].word, s.Quarantine.Records, text)
+	}
+	if n := len(streams) - len(shown); n > 0 {
+		fmt.Fprintf(w, "and %d more that are ok; --all lists them\n", n)
 	}
 	return w.Flush()
+}
+
+func isProblem(v pipeline.Verdict) bool { return v.Level == "bad" || v.Level == "warn" }
+
+// countTroubled counts the streams that are not simply ok.
+func countTroubled(streams []pipeline.Status) (n int) {
+	for i := range streams {
+		if streams[i].Verdict.Level != "good" {
+			n++
+		}
+	}
+	return n
 }
