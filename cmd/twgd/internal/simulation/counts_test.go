@@ -81,6 +81,16 @@ func (t tally) count(process, prefix string) (sum int) {
 	return sum
 }
 
+// toCatalog returns the number of all requests to the catalog.
+func (t tally) toCatalog() (sum int) {
+	for r, n := range t.requests {
+		if strings.HasPrefix(r.op, catalogOp) {
+			sum += n
+		}
+	}
+	return sum
+}
+
 // perMinute describes a process's requests by their operation and their top folder.
 func (t tally) perMinute(process string, minutes float64) string {
 	groups := map[string]int{}

@@ -26,7 +26,10 @@ type store struct {
 	random  *rand.Rand
 	failing float64             // the share of requests that are refused or lose their reply
 	broken  map[string]breakage // by the folder of a table
-	commits map[string][]byte   // every entry of a Delta log by its key, including those that a checkpoint has replaced
+
+	catalogDown bool // the catalog answers all requests with 503
+
+	commits map[string][]byte // every entry of a Delta log by its key, including those that a checkpoint has replaced
 
 	logEntries []logEntry // that the world has not read yet
 }
@@ -73,6 +76,12 @@ func (s *store) setBroken(t table, b breakage) {
 	}
 }
 
+func (s *store) setCatalogDown(down bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.catalogDown = down
+}
+
 func (s *store) setFailing(share float64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -84,6 +93,9 @@ func (s *store) draw(r request) (delay time.Duration, fault storetest.Fault) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delay = s.latency.of(r) + time.Duration(2+s.random.IntN(20))*time.Millisecond
+	if s.catalogDown && strings.HasPrefix(r.op, catalogOp) {
+		return delay, storetest.Refuse
+	}
 	for folder, b := range s.broken {
 		switch {
 		case !strings.HasPrefix(r.key, folder):

@@ -3,6 +3,7 @@ package simulation
 import (
 	"cmp"
 	"flag"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -26,10 +27,12 @@ const (
 	broken     = "a broken table"
 	busy       = "a busy topic"
 	completing = "completing"
+	overload   = "an overloaded catalog"
 )
 
 var trials = map[string]func(*lake){
 	opening: checkOpening, idling: checkIdling, trickle: checkTrickle, broken: checkBrokenTable, busy: checkBusyTopic, completing: checkTimes,
+	overload: checkOverloadedCatalog,
 }
 
 // runTrials runs a trial for both table formats, and logs its figures.
@@ -180,6 +183,49 @@ func checkBrokenTable(l *lake) {
 	}
 	l.sleep(3 * time.Minute) // a request that hangs, and the longest backoff
 	l.expectRows(l.tables, time.Now())
+}
+
+func TestManyTablesSpareAnOverloadedCatalog_Slow(t *testing.T) {
+	t.Parallel()
+	for _, tables := range []int{10, 100} {
+		t.Run(fmt.Sprint(tables), func(t *testing.T) {
+			t.Parallel()
+			tr := trial{Name: overload, Format: iceberg, Tables: tables, Roll: "{age: 20s}", Window: *windowFlag}
+			simulateTrial(t, scenario{Seed: *seedFlag, Nodes: 1, Latency: cloudLatency, Trial: &tr})
+		})
+	}
+}
+
+// checkOverloadedCatalog feeds a quarter of the tables, and compares the requests of each minute of an outage with a usual one.
+func checkOverloadedCatalog(l *lake) {
+	l.startNode()
+	stop := l.feed(func(topic, _ int) int {
+		if topic%4 == 0 {
+			return 1
+		}
+		return 0
+	})
+	l.sleep(time.Minute)
+	usual := l.countDuring(time.Minute).toCatalog()
+	l.store.setCatalogDown(true)
+	var during []int
+	for range l.Window / time.Minute {
+		during = append(during, l.countDuring(time.Minute).toCatalog())
+	}
+	l.figure("the catalog gets %d requests in a usual minute, and %v in those of an outage", usual, during)
+	if slices.Max(during) > usual {
+		l.fail(wasteful, "the catalog gets %v requests a minute in an outage, and %d before", during, usual)
+	}
+	_, status := execute(l.newProcess("status", l.node.shell), l.node.file, nil, "status")
+	l.note("status:\n%s", status)
+	if headline, _, _ := strings.Cut(status, "\n"); !strings.Contains(headline, "(HTTP 503); check its health") || strings.Count(status, "returned HTTP 503") != 1 {
+		l.fail(falseSuccess, "the status does not give the cause once:\n%s", status)
+	}
+	l.store.setCatalogDown(false)
+	returned := time.Now()
+	l.sleep(time.Minute)
+	l.expectRows(l.tables, returned)
+	stop()
 }
 
 func TestManyTablesHaveTheirOwnThresholds_Slow(t *testing.T) {
