@@ -87,7 +87,8 @@ function summarize(e) {
   const nodes = e.nodes || (e.node ? [e.node] : []), tables = e.tables || given("table").map(k => about[k]);
   const subject = given("stream", "sink", "topic", "partition").map(k => `${k} ${about[k]}`).join(", ");
   const causes = given("key", "field", "reason", "detail", "error", "columns").map(k => k === "reason" && reasons[about[k]] || about[k]);
-  const describe = (list, texts) => [list("node", nodes), subject, list("table", tables), rest, ...texts].filter(d => d).join(" · ");
+  const origin = list => about.member && nodes.length > 0 ? `reported by ${nodes.join(", ")}` : list("node", nodes);
+  const describe = (list, texts) => [origin(list), subject, list("table", tables), rest, ...texts].filter(d => d).join(" · ");
   const details = describe(nameOrCount, causes.map(shortCause)), full = describe(nameAll, causes);
   return {summary: summary + (e.count > 1 ? ` (${e.count} times)` : ""), details, ...(full === details ? {} : {full})};
 }

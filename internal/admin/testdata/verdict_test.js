@@ -50,6 +50,7 @@ const error = "iceberg: commit the rows of three nodes to table shop.a_table_wit
 assert.deepStrictEqual(summarize({text: "commit failed", count: 9, nodes: ["a", "b"], tables: ["t1", "t2", "t3", "t4"], about: {table: "t4", error}}),
   {summary: "commit failed (9 times)", details: "nodes a, b · 4 tables · the catalog returned HTTP 503: busy", full: "nodes a, b · tables t1, t2, t3, t4 · " + error});
 assert.strictEqual(summarize({text: "rows lost", about: {sink: "lake", table: "t1"}}).details, "sink lake · table t1");
+assert.deepStrictEqual(summarize({text: "node a has failed: it does not respond", node: "b", about: {member: "a"}}), {summary: "node a has failed", details: "reported by b · it does not respond"});
 assert.strictEqual(summarize({text: "records rejected", about: {reason: "dq"}}).details, "rule or expression of a table");
 assert.deepStrictEqual(summarize({text: "configuration changed", about: {key: "node.log.level"}}), {summary: "configuration changed", details: "node.log.level"});
 
