@@ -103,20 +103,16 @@ func (s *RawReader) inspectUnusable(ctx context.Context, r *audit.Report) (found
 }
 
 // doubtReplicas looks for truncated replicas in the databases in which an audit has missed no row.
+// It adds a note to the report for each one that it cannot check.
 func (s *RawReader) doubtReplicas(ctx context.Context, r *audit.Report) (doubts []change.Finding) {
 	for i, c := range s.Config.Sinks {
 		passed := func(v audit.SinkVerdict) bool { return v.Name == c.Name && v.Verdict == audit.Accounted }
 		if s.Config.Sole() || !sinks.KeepsLatest(c.Options) || !slices.ContainsFunc(r.Sinks, passed) {
 			continue
 		}
-		sink, err := s.NewSink(ctx, i)
-		if err != nil { // the audit has just done the same
-			continue
-		}
-		if isDatabase(sink) {
-			doubts = append(doubts, s.forApply().Detect(ctx, apply.Search{Sink: c.Name, Selected: func(string) bool { return true }}).Doubts...)
-		}
-		_ = sink.Close() // it was not opened
+		found, notes := s.doubtReplica(ctx, i)
+		doubts = append(doubts, found...)
+		r.Notes = append(r.Notes, notes...)
 	}
 	return doubts
 }
