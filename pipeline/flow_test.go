@@ -12,6 +12,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/process/flow"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline"
+	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/sources"
 )
 
@@ -137,6 +138,33 @@ func TestStatusAdvisesAMemoryLimitIfTheDefaultBudgetHoldsALargeNodeBack(t *testi
 		r.owner.SetScale(4)
 		advises(false)
 		r.raw.Before(nil)
+		time.Sleep(time.Minute)
+	})
+}
+
+func TestStatusAdvisesAMemoryLimitIfTheDefaultQueueHoldsALargeNodeBack(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(16))
+	options := pipeline.IntakeOptions{Budget: 1 << 20, Flush: pipeline.Flush{Bytes: 1 << 20, Records: 10_000, Age: time.Millisecond}}
+	withLane(t, false, lane.Options{Deadline: 4 * time.Second}, options, func(h *fixture) {
+		advises := func(queueUnset bool, scale float64, want bool) {
+			h.Helper()
+			got := pipeline.FlowOfLane(h.stream, queueUnset, scale)
+			if got.Bottleneck != "sink" || strings.Contains(got.Advice, "the default queue is too small") != want {
+				h.Errorf("%+v, want advice: %t", got, want)
+			}
+		}
+		h.table.Fault(func(_ context.Context, op string) error {
+			if op == "commit" {
+				time.Sleep(3 * time.Second)
+			}
+			return nil
+		})
+		h.src.Poll(orders, h.assign(orders), 0, 100)
+		time.Sleep(3 * time.Second)
+		advises(true, 1, true)
+		advises(false, 1, false)
+		advises(true, 4, false)
+		h.table.Fault(nil)
 		time.Sleep(time.Minute)
 	})
 }
