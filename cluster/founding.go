@@ -196,7 +196,7 @@ func (l *leader) load(ctx context.Context, b *startPlan) error {
 		if err := l.q.Restore(ctx, r, info.Plain); err != nil {
 			return fmt.Errorf("restoring %s: %w", info.Name, err)
 		}
-		l.log.Warn("restored from a backup; later changes to the cluster state are lost", "backup", info.Name, "index", info.Index)
+		l.log.Warn("restored from a backup; if the cluster state changed after it, those changes are lost", "backup", info.Name, "index", info.Index)
 	}
 	b.Load = false
 	return writeJSON(l.options.planPath(), b)

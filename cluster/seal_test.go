@@ -135,6 +135,16 @@ func TestFormerVotersNeverContinueARestoredBackup_Slow(t *testing.T) {
 			}
 			time.Sleep(20 * time.Millisecond)
 		}
+		if advice := l.needsOperator("n1"); !strings.Contains(advice, "put their addresses in cluster.join") || strings.Contains(advice, "twgd restore") {
+			t.Errorf("the advice is %q", advice)
+		}
+		for _, name := range names3 {
+			l.procs[name].term()
+			l.run(name, l.sealing([]string{"a1"}))
+		}
+		l.until(time.Minute, "all nodes in the restored cluster", func() bool {
+			return !slices.ContainsFunc(names3, func(name string) bool { return l.procs[name].n.Status().Leader != "a1" })
+		})
 	})
 }
 

@@ -29,6 +29,7 @@ func (n *Node) view() membership.StartView {
 	n.viewReplica(&v)
 	n.mu.Lock()
 	v.Me, v.State, v.HadLeader = n.mu.id, n.mu.hasState, n.mu.firstWords
+	v.Renewed = n.mu.renewed && n.mu.answer == nil
 	if n.mu.answer != nil && time.Since(n.mu.answered) <= answerFor {
 		v.Leader = &n.mu.answer.Answer
 		n.mu.leaderSeen = n.mu.answered

@@ -29,6 +29,7 @@ type StartView struct {
 	Asking     time.Duration // how long this process has asked its peers
 	NoLeader   time.Duration // how long no leader was known, by Raft or check-in; 0 while one is
 	HadLeader  bool          // a leader has answered this process
+	Renewed    bool          // this process has discarded its state, and no leader has answered it since
 	FoundAfter time.Duration // cluster.found_after
 	Expected   int           // nodes that a new cluster needs before it is confirmed: cluster.size, or 0 without a join list
 	NoRaft     bool          // the Raft directory is unusable

@@ -380,15 +380,18 @@ func (v *StartView) restore() (Action, bool) {
 }
 
 // restoreAdvice tells the operator how to restore a cluster whose former voters are silent. A node
-// that has had a leader is more likely to be cut off, and says nothing about a brief silence.
+// that has had a leader is more likely to be cut off, and says nothing about a brief silence. One that
+// has discarded its state knows that other nodes have continued, so it must not advise a restore.
 func (v *StartView) restoreAdvice(silent []string) string {
 	names := strings.Join(silent, ", ")
 	ifLost := "if their disks are lost, stop this node, run: twgd restore -c FILE --lost " + strings.Join(silent, ",") + ", and start it again"
 	switch {
 	case len(silent) == 0:
 		return "the cluster needs a restore: its voters have empty disks, and cluster.backup.restore is never; stop this node, run: twgd restore -c FILE, and start it again"
+	case v.Renewed:
+		return "the cluster has continued without this node, and its voters " + names + " do not answer: put their addresses in cluster.join and restart this node, or stop it"
 	case !v.HadLeader:
-		return "the cluster needs a restore: no answer from its former voters " + names + "; start them, or " + ifLost
+		return "the cluster needs a restore: no answer from its former voters " + names + "; start them and list them in cluster.join, or " + ifLost
 	case v.NoLeader < v.FoundAfter:
 		return ""
 	}
