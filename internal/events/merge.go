@@ -21,7 +21,7 @@ func Merge(all []Event) []Event {
 
 // incidental are the attributes in which the reports of one incident differ, because each node has its own partitions,
 // tables and objects.
-var incidental = []string{"partition", "offset", "error", "reason", "detail", "table", "failed_table", "failing_tables"}
+var incidental = []string{"partition", "offset", "rows", "error", "reason", "detail", "table", "failed_table", "failing_tables"}
 
 // repeats reports whether e says what an earlier event does. An event of the level INFO that names no stream
 // is about its own node, as with "became leader".

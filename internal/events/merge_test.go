@@ -10,7 +10,7 @@ import (
 
 func TestEqualEventsOfSeveralNodesAreMerged(t *testing.T) {
 	down := func(node, sink string, at int64) Event {
-		return Event{Node: node, Time: time.Unix(at, 0), Count: 2, Level: "WARN", Text: "down", About: map[string]string{"sink": sink, "error": "object of " + node}}
+		return Event{Node: node, Time: time.Unix(at, 0), Count: 2, Level: "WARN", Text: "down", About: map[string]string{"sink": sink, "error": "object of " + node, "rows": fmt.Sprint(at)}}
 	}
 	leads := func(node string, at int64) Event {
 		return Event{Node: node, Time: time.Unix(at, 0), Count: 1, Level: "INFO", Text: "leads"}
