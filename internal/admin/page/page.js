@@ -19,7 +19,7 @@ function set(id, text, kind) {
 }
 
 function show(now) {
-  const c = now.cluster, said = whole(now.streams);
+  const c = now.cluster, said = withFailedVoters(whole(now.streams), c);
   const nodes = c ? ` · cluster ${c.name}, ${c.mend ? "needs an operator" : quorum(c).text}` : "";
   set("facts", `${now.node.id} · ${now.version} · up for ${duration(now.node.uptime_s)}${nodes}`);
   document.title = `${said.level === "good" ? "" : "! "}${now.node.id} - twgd`;
@@ -34,7 +34,7 @@ function show(now) {
   const silent = now.nodes.filter(n => n.error);
   const unapplied = now.nodes.find(n => n.config_unapplied);
   const files = unapplied ? `. Configuration not applied on ${unapplied.id}: ${unapplied.config_unapplied}` : "";
-  set("rest", said.rest + files + (silent.length > 0 ? `. No response from ${silent.map(n => n.id).join(", ")}; figures are incomplete` : ""));
+  set("rest", said.rest + files + (silent.length > 0 ? `. No response from ${silent.map(n => n.id).join(", ")}, so figures are incomplete; restart what has failed` : ""));
   const focused = document.activeElement?.getAttribute("aria-label");
   showStreams(now.streams);
   if (c) showCluster(now, c);
@@ -135,7 +135,7 @@ function showCluster(now, c) {
   });
   section.lastElementChild.replaceChildren(element("p", said.text, said.level), ...(c.alarms || []).map(a => element("p", inWords(a), "warn")),
     table("Cluster nodes", ["node", "state", "roles", "partitions"], rows),
-    ...(c.backup ? [element("p", "Last backup: ", "note", c.backup.last ? age(c.backup.last) : "none", c.backup.error ? "; the last attempt failed: " + c.backup.error : "")] : []));
+    ...(c.backup ? [element("p", "Last backup: ", "note", c.backup.last ? age(c.backup.last) : "unknown; run `twgd backup ls`", c.backup.error ? "; the last attempt failed: " + c.backup.error : "")] : []));
 }
 
 function trouble(text) {

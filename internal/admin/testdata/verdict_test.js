@@ -23,6 +23,13 @@ const stream = (name, level, text, rate) => ({name, rate, partitions: [], topics
 function w(level, text, rest, ...streams) {
   assert.deepStrictEqual(whole(streams), {level, text, rest});
 }
+const fine = {level: "good", text: "All 2 streams are healthy.", rest: "5 records/s"}, broken = {level: "bad", text: "b: broken.", rest: ""};
+const members = [{id: "a", state: "failed", roles: ["voter"]}, {id: "b", state: "failed", roles: ["worker"]}, {id: "c", state: "active", roles: ["voter"]}];
+assert.deepStrictEqual(withFailedVoters(fine, {state: "degraded", members}),
+  {level: "warn", text: "Voter a has failed; restart it, or add a node.", rest: "All 2 streams are healthy. 5 records/s"});
+assert.strictEqual(withFailedVoters(broken, {state: "degraded", members}), broken);
+assert.strictEqual(withFailedVoters(fine, {state: "ok", members}), fine);
+assert.strictEqual(withFailedVoters(fine, null), fine);
 w("good", "This node has no streams.", "");
 w("good", "a: fine.", "1,200 records/s · 3 partitions", stream("a", "good", "fine", 1200));
 w("good", "All 2 streams are healthy.", "5 records/s", stream("a", "good", "fine", 2), stream("b", "good", "fine", 3));
