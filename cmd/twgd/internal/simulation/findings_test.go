@@ -185,11 +185,16 @@ func (o *operator) loseDataFile() {
 	o.expectFindingUntilRepair(t)
 	o.sleep(learningTime)
 	o.expectFindingUntilRepair(t)
-	if o.verifyReports() == 0 && o.hasFinding(t) {
-		o.fail(stuck, "no node has reported on %v", t)
-	}
+	compared := o.verifyReports()
 	if !o.within(withdrawalTime-learningTime, func() bool { return o.inspectWithdrawals(time.Now()) == nil }) {
 		o.verifyWithdrawals(time.Now())
+	}
+	if compared == 0 { // a background audit may just have replaced the finding with its own
+		o.sleep(learningTime)
+		compared = o.verifyReports()
+	}
+	if compared == 0 && o.hasFinding(t) {
+		o.fail(stuck, "no node has reported on %v", t)
 	}
 
 	o.apply(o.anyMachine())

@@ -225,11 +225,20 @@ func (h *history) audit() { h.auditWith([]string{"--rows", "--values"}[h.IntN(2)
 
 func (h *history) auditWith(option string) {
 	expected, reason := h.expectAudit()
-	switch code := h.twgd("audit " + option); {
+	code := h.twgd("audit " + option)
+	if option == "--values" {
+		h.valuesFailed = code == exit.Audit
+		h.findingOutdated = false
+	}
+	switch {
 	case code != exit.Done && code != exit.Audit:
 		h.fail(stuck, "the audit has exited with %d", code)
 	case code == exit.Done && expected == mustFail:
 		h.fail(falseSuccess, "the audit has passed, although %s", reason)
+	case code == exit.Audit && expected == mustPass && h.findingOutdated:
+		// Counting rows cannot end the finding of a comparison. Another comparison must, and then the count must pass too.
+		h.auditWith("--values")
+		h.auditWith(option)
 	case code == exit.Audit && expected == mustPass:
 		h.fail(falseAlarm, "the audit has findings, although the table agrees with the model")
 	}

@@ -73,6 +73,9 @@ type history struct {
 	backfills map[string][]byte // the files of another program, by key
 	accidents int
 	runs      int
+
+	valuesFailed    bool // the last audit of values has findings
+	findingOutdated bool // a backup has replaced the table since then
 }
 
 // runHistories does not return. It counts each action in ticks, to show that the clock has not stopped.
