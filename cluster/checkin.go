@@ -119,7 +119,7 @@ func (n *Node) self() members.Process {
 
 // present is this node's check-in: who it is and how far its log reaches.
 func (n *Node) present() checkIn {
-	c, r := checkIn{Mode: n.o.Mode, Instance: n.o.Instance, Level: fsm.MaxLevel}, n.current()
+	c, r := checkIn{Mode: n.o.Mode, Instance: n.o.Instance, Level: fsm.HighestLevel()}, n.current()
 	c.Process = n.self()
 	if n.o.Digest != nil {
 		c.Digest = n.o.Digest()

@@ -42,7 +42,7 @@ func benchCheckIns(b *testing.B, versioned bool) {
 	var counts atomic.Pointer[checkInCounts]
 	counts.Store(new(checkInCounts))
 	for i := range fleet {
-		c := worker(i, fsm.MaxLevel)
+		c := worker(i, fsm.HighestLevel())
 		port, err := rpc.Open(rpc.Options{Listen: "127.0.0.1:0", Cluster: "bench", Node: c.Name, Keys: []rpc.Keys{rpc.Derive("bench", secret)}})
 		if err != nil {
 			b.Fatal(err)

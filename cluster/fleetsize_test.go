@@ -22,7 +22,7 @@ func TestAnswersDoNotGrowWithTheFleet(t *testing.T) {
 		// second lets the first n workers check in once, and returns the bytes of their answers.
 		second := func(n int) (bytes int) {
 			for i := range n {
-				c := worker(i, fsm.MaxLevel)
+				c := worker(i, fsm.HighestLevel())
 				if kept[i] != nil {
 					c.MembersVersion = kept[i].MembersVersion
 				}
@@ -45,7 +45,7 @@ func TestAnswersDoNotGrowWithTheFleet(t *testing.T) {
 		if each := second(fleet) / fleet; each > 1000 {
 			t.Errorf("an answer to an unchanged fleet has %d bytes", each)
 		}
-		if a, _ := simulated(l, p.n, worker(0, fsm.MaxLevel)); len(a.Members) != fleet+1 {
+		if a, _ := simulated(l, p.n, worker(0, fsm.HighestLevel())); len(a.Members) != fleet+1 {
 			t.Errorf("a node that sends no version gets %d members", len(a.Members))
 		}
 	})

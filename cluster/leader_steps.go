@@ -266,7 +266,7 @@ func (l *leader) compare(c checkIn) {
 // answer is the leader's answer to a check-in.
 func (l *leader) answer(c checkIn) answer {
 	me := l.self()
-	a := answer{Leading: true, Term: l.term, Level: fsm.MaxLevel, Alarms: l.alarms.texts(), Backup: l.store.status()}
+	a := answer{Leading: true, Term: l.term, Level: fsm.HighestLevel(), Alarms: l.alarms.texts(), Backup: l.store.status()}
 	a.Answer = membership.Answer{ID: me.ID, Addr: me.Addr}
 	l.tables.Read(func(t *fsm.Tables, _ time.Duration, _ uint64) {
 		a.Facts, a.Settings = t.Members.Facts(), t.Settings.All()

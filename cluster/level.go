@@ -28,7 +28,7 @@ func (t tables) level() (level int) {
 
 // foundingLevel is the level of a new cluster: the highest that all known nodes support.
 func (n *Node) foundingLevel() int {
-	level := fsm.MaxLevel
+	level := fsm.HighestLevel()
 	for _, p := range n.prober.all() {
 		if p.answered() {
 			level = min(level, p.hello.Level)
@@ -41,7 +41,7 @@ func (n *Node) foundingLevel() int {
 func (l *leader) raiseLevel(ctx context.Context, level int) error {
 	l.look(l.q.State())
 	l.mu.Lock()
-	nodes, supported := l.mu.view.Nodes, map[string]int{l.mu.view.Me: fsm.MaxLevel}
+	nodes, supported := l.mu.view.Nodes, map[string]int{l.mu.view.Me: fsm.HighestLevel()}
 	for id, h := range l.mu.heard {
 		supported[id] = h.level
 	}
@@ -84,7 +84,7 @@ func checkRaise(active, wanted int, nodes []membership.Node, supported map[strin
 func (n *Node) checkLeaderLevel(wanted int) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if a := n.mu.answer; a != nil && time.Since(n.mu.answered) <= answerFor && a.Level < min(wanted, fsm.MaxLevel) {
+	if a := n.mu.answer; a != nil && time.Since(n.mu.answered) <= answerFor && a.Level < min(wanted, fsm.HighestLevel()) {
 		return fmt.Errorf("%w: feature level %d is not supported by the leader %s (level %d); upgrade all nodes first", ErrUnsafe, wanted, members.NameOf(a.ID), a.Level)
 	}
 	return nil

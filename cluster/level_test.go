@@ -64,7 +64,7 @@ func TestLeaderRefusesAnOutdatedNode(t *testing.T) {
 	bubble(t, func(l *lab) {
 		p := l.run("n1", alone)
 		l.until(5*time.Second, "a leader", p.knowsLevels)
-		if s := p.n.Status(); *s.FeatureLevel != fsm.MaxLevel || *s.Members[0].Level != fsm.MaxLevel {
+		if s := p.n.Status(); *s.FeatureLevel != fsm.HighestLevel() || *s.Members[0].Level != fsm.HighestLevel() {
 			t.Fatalf("a new cluster has level %d, its member %d", *s.FeatureLevel, *s.Members[0].Level)
 		}
 		old := worker(1, 0)
@@ -90,7 +90,7 @@ func TestReplicaHaltsAtAnUnsupportedLevel(t *testing.T) {
 	bubble(t, func(l *lab) {
 		p := l.run("n1", alone)
 		l.until(5*time.Second, "a leader", p.knowsLevels)
-		next := strconv.Itoa(fsm.MaxLevel + 1)
+		next := strconv.Itoa(fsm.HighestLevel() + 1)
 		if err := p.n.Tune(l.ctx, settings.FeatureLevel, next); !errors.Is(err, ErrUnsafe) {
 			t.Fatalf("tuning an unsupported level: %v", err)
 		}

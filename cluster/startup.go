@@ -145,7 +145,7 @@ func isForeign(err error) bool {
 
 // hello is what this node sends to its peers.
 func (n *Node) hello() hello {
-	h := hello{Process: n.self(), Joining: n.o.Joining, Disk: diskEmpty, Level: fsm.MaxLevel}
+	h := hello{Process: n.self(), Joining: n.o.Joining, Disk: diskEmpty, Level: fsm.HighestLevel()}
 	if n.gossip != nil {
 		h.Gossip = n.gossip.Addr()
 	}

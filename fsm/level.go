@@ -7,10 +7,15 @@ import (
 	"github.com/stream-arrow/twgd/fsm/settings"
 )
 
-// MaxLevel is the highest feature level that this program supports. A cluster's active level is
+// HighestLevel returns the highest feature level that this program supports. A cluster's active level is
 // the setting settings.FeatureLevel. A change to commands, replies, the checksum or snapshots needs
 // a new level, and must stay unused below it.
-const MaxLevel = len(lastOps) - 1
+func HighestLevel() int { return len(lastOps) - 1 }
+
+// MaxLevel is the highest feature level of the releases 0.2.0 to 0.6.0.
+//
+// Deprecated: The value of a released constant cannot change. Use HighestLevel.
+const MaxLevel int = 1
 
 // levelPlainSums is the level from which the checksum omits the text of a members refusal, so that
 // releases may word it differently.
@@ -82,8 +87,8 @@ func (s *state) halt(index uint64, cause error) error {
 
 // checkLevel stops the state machine if the cluster is at a level that this program lacks.
 func (s *state) checkLevel() {
-	if level := s.level(); level > MaxLevel {
-		s.halt(s.index, fmt.Errorf("%s is %d, and this version supports up to %d", settings.FeatureLevel, level, MaxLevel))
+	if level := s.level(); level > HighestLevel() {
+		s.halt(s.index, fmt.Errorf("%s is %d, and this version supports up to %d", settings.FeatureLevel, level, HighestLevel()))
 	}
 }
 

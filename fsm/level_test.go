@@ -35,11 +35,11 @@ func TestAdmit(t *testing.T) {
 
 func TestUnsupportedLevelHaltsTheReplica(t *testing.T) {
 	s := newScript(t)
-	setLevel(s, MaxLevel)
+	setLevel(s, HighestLevel())
 	if err := s.f.Halted(); err != nil {
 		t.Fatal(err)
 	}
-	setLevel(s, MaxLevel+1)
+	setLevel(s, HighestLevel()+1)
 	if err := s.f.Admit(RouteLease, lease.Epoch(1)); !errors.Is(err, ErrHalted) {
 		t.Errorf("after the entry: %v", err)
 	}

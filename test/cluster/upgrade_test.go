@@ -56,7 +56,7 @@ func upgradeAndRollBack(t *testing.T, release string) {
 	for _, program := range []string{suite.Program, old, suite.Program} {
 		r.mix(program)
 		r.finish(program)
-		r.levels(1, map[string]int{old: 1, suite.Program: fsm.MaxLevel}[program])
+		r.levels(1, map[string]int{old: 1, suite.Program: fsm.HighestLevel()}[program])
 	}
 	r.Judge(r.traffic, 50)
 	r.stream.Verify(r.Fleet)
@@ -69,16 +69,16 @@ func TestRollingUpgradeAcrossFeatureLevels(t *testing.T) {
 	r.mix(suite.Program)
 	r.refusesLevel()
 	r.finish(suite.Program)
-	r.levels(0, fsm.MaxLevel)
+	r.levels(0, fsm.HighestLevel())
 
 	r.mix(old)
 	r.finish(old)
 	r.levels(0, 0)
 
 	r.finish(suite.Program)
-	r.levels(0, fsm.MaxLevel)
-	r.Node(1).Tune("cluster.feature_level", strconv.Itoa(fsm.MaxLevel))
-	r.levels(fsm.MaxLevel, fsm.MaxLevel)
+	r.levels(0, fsm.HighestLevel())
+	r.Node(1).Tune("cluster.feature_level", strconv.Itoa(fsm.HighestLevel()))
+	r.levels(fsm.HighestLevel(), fsm.HighestLevel())
 	r.refusesOldNode(old)
 
 	r.Judge(r.traffic, 50)
@@ -208,5 +208,5 @@ func (r *rollout) refusesOldNode(old string) {
 	n.Program = suite.Program
 	n.Start()
 	r.check("after upgrading the refused node")
-	r.levels(fsm.MaxLevel, fsm.MaxLevel)
+	r.levels(fsm.HighestLevel(), fsm.HighestLevel())
 }
