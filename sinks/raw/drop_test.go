@@ -162,6 +162,30 @@ func TestDropDeletesEveryVersion(t *testing.T) {
 	})
 }
 
+func TestSinceIgnoresAnEmptiedSegmentThatADropHasLeft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		bucket := storetest.NewFaultBucket()
+		b := openStore(t, raw.Options{Bucket: bucket, Codec: "null"})
+		b.begin(0)
+		began := time.Now()
+		for _, first := range []int64{0, 10} {
+			b.put(first, first+10)
+			o := offsets(first, first+10)[0]
+			b.erase(1, record.NewSpanSet(record.Span{From: o, To: o + 1}))
+			time.Sleep(time.Hour)
+		}
+		keys := keysWith(bucket, "/segments/9223372036854775807-0-")
+		emptied := bucket.Get(keys[0])
+		if ours, err := b.Drop(t.Context(), orders, 10); !ours || err != nil {
+			t.Fatal(ours, err)
+		}
+		bucket.Put(keys[0], emptied) // as if its deletion had failed
+		if got, err := b.Since(t.Context(), orders, began.Add(time.Minute)); err != nil || got != 10 {
+			t.Errorf("%d, %v, want 10", got, err)
+		}
+	})
+}
+
 // The name of a segment has its time in whole seconds. Since is exact all the same.
 func TestSinceInTheFirstSecondOfASegment(t *testing.T) {
 	bothLayouts(t, func(t *testing.T, url string) {

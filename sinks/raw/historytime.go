@@ -10,11 +10,13 @@ import (
 )
 
 // since returns the offsets among which the first one is that was written at t or later: those of one
-// block, or the end of the last segment that begins before t. It returns false if there is no segment.
+// block, or the end of the last segment that begins before t. It returns false if there is no such
+// segment from genesis on.
 // If the clocks of the partition's writers differ, it is right up to that difference.
-func (h *history) since(ctx context.Context, t time.Time) (in record.Span, found bool, err error) {
+func (h *history) since(ctx context.Context, genesis int64, t time.Time) (in record.Span, found bool, err error) {
 	s, found, err := h.lastBefore(ctx, t)
-	if err != nil || !found {
+	// An interrupted Drop may have left only the emptied first version of a segment before genesis.
+	if err != nil || !found || s.First < genesis {
 		return in, false, err
 	}
 	o, err := h.open(ctx, s)

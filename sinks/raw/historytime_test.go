@@ -107,7 +107,7 @@ func TestSince_Slow(t *testing.T) {
 			for range rounds {
 				at := began.UnixMilli() - 86_400_000 + rng.Int64N(int64(size.days+2)*86_400_000)
 				b.listed, b.looked = 0, 0
-				got, found, err := h.since(t.Context(), time.UnixMilli(at))
+				got, found, err := h.since(t.Context(), 0, time.UnixMilli(at))
 				// The last block that begins before that time, and the one before it.
 				i := max(0, sort.Search(len(b.starts), func(i int) bool { return b.starts[i].written >= at })-1)
 				blocks := b.index(i)[:b.blocks]
@@ -128,7 +128,7 @@ func TestSince_Slow(t *testing.T) {
 		}
 	}
 	_, h := newOutline(t)
-	if _, found, err := h.since(t.Context(), time.Now()); found || err != nil {
+	if _, found, err := h.since(t.Context(), 0, time.Now()); found || err != nil {
 		t.Error(found, err)
 	}
 }
