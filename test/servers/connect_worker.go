@@ -17,7 +17,7 @@ import (
 	"time"
 )
 
-// The classes of the connectors that a [ConnectWorker] has.
+// The classes of the connectors that a worker from [Connect] has.
 const (
 	IcebergSinkClass      = "org.apache.iceberg.connect.IcebergSinkConnector"
 	DebeziumJDBCSinkClass = "io.debezium.connector.jdbc.JdbcSinkConnector"
@@ -27,6 +27,7 @@ const (
 const (
 	connectWorkerVersion = "4.1.2"
 	debeziumJDBCVersion  = "3.3.1.Final"
+	debeziumMySQLVersion = "3.7.1.Final"
 )
 
 var (
@@ -36,6 +37,8 @@ var (
 	connectIcebergPom []byte
 	//go:embed connect-jdbc.pom.xml
 	connectJDBCPom []byte
+	//go:embed connect-mysql.pom.xml
+	connectMySQLPom []byte
 	//go:embed connect_settings.java
 	connectSettingsMain []byte
 )
@@ -43,8 +46,12 @@ var (
 // connectJars has the folders with the jars of the worker and of each connector.
 type connectJars struct{ worker, iceberg, jdbc string }
 
+func installConnectRuntime(ctx context.Context) (lib string, err error) {
+	return installJars(ctx, "Kafka Connect", "connect-worker-"+connectWorkerVersion, connectWorkerPom)
+}
+
 func installConnectWorker(ctx context.Context) (jars connectJars, err error) {
-	jars.worker, err = installJars(ctx, "Kafka Connect", "connect-worker-"+connectWorkerVersion, connectWorkerPom)
+	jars.worker, err = installConnectRuntime(ctx)
 	if err != nil {
 		return jars, err
 	}
@@ -67,8 +74,7 @@ offset.flush.interval.ms=500
 task.shutdown.graceful.timeout.ms=60000
 `
 
-// ConnectWorker is a standalone Kafka Connect worker with Apache's Iceberg sink and Debezium's JDBC
-// sink, and the transforms of Kafka, Iceberg and Debezium. Its default converter is JsonConverter.
+// ConnectWorker is a standalone Kafka Connect worker. Its default converter is JsonConverter.
 type ConnectWorker struct {
 	URL string // of the REST API
 
@@ -77,12 +83,32 @@ type ConnectWorker struct {
 	process *process
 }
 
-// Connect starts a worker without connectors. Close it.
-func Connect(ctx context.Context, brokers []string) (_ *ConnectWorker, err error) {
+// Connect starts a worker that has Apache's Iceberg sink and Debezium's JDBC sink, and the transforms of Kafka, Iceberg
+// and Debezium. It runs no connector yet. Close it.
+func Connect(ctx context.Context, brokers []string) (*ConnectWorker, error) {
 	jars, err := installConnectWorker(ctx)
 	if err != nil {
 		return nil, err
 	}
+	return startWorker(ctx, brokers, jars.worker, map[string]string{"iceberg": jars.iceberg, "jdbc": jars.jdbc})
+}
+
+// ConnectMySQL starts a worker that has Debezium's MySQL connector and transforms, and Apicurio's Avro converter. It
+// runs no connector yet. Close it.
+func ConnectMySQL(ctx context.Context, brokers []string) (*ConnectWorker, error) {
+	runtime, err := installConnectRuntime(ctx)
+	if err != nil {
+		return nil, err
+	}
+	plugin, err := installJars(ctx, "Kafka Connect", "connect-debezium-mysql-"+debeziumMySQLVersion, connectMySQLPom)
+	if err != nil {
+		return nil, err
+	}
+	return startWorker(ctx, brokers, runtime, map[string]string{"mysql": plugin})
+}
+
+// startWorker takes the folder with the worker's jars, and that of each plugin by its name.
+func startWorker(ctx context.Context, brokers []string, runtime string, pluginJars map[string]string) (_ *ConnectWorker, err error) {
 	w := &ConnectWorker{}
 	defer func() {
 		if err != nil {
@@ -100,9 +126,10 @@ func Connect(ctx context.Context, brokers []string) (_ *ConnectWorker, err error
 	// Each plugin gets its own class loader, because the Iceberg sink needs a newer Jackson than the worker has.
 	plugins := filepath.Join(w.dir, "plugins")
 	err = errors.Join(os.Mkdir(plugins, 0o700),
-		os.Symlink(jars.iceberg, filepath.Join(plugins, "iceberg")),
-		os.Symlink(jars.jdbc, filepath.Join(plugins, "jdbc")),
 		os.WriteFile(w.PropertiesFile(), fmt.Appendf(nil, connectWorkerSettings, strings.Join(brokers, ","), w.URL), 0o600))
+	for name, jars := range pluginJars {
+		err = errors.Join(err, os.Symlink(jars, filepath.Join(plugins, name)))
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -114,12 +141,18 @@ func Connect(ctx context.Context, brokers []string) (_ *ConnectWorker, err error
 		command: func() *exec.Cmd {
 			cmd := exec.Command("java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xmx768m", "-Duser.timezone=UTC", "-Djava.io.tmpdir="+w.dir,
 				"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-Dorg.slf4j.simpleLogger.log.org.apache.iceberg.connect=info",
-				"-cp", jars.worker+"/*", "org.apache.kafka.connect.cli.ConnectStandalone", w.PropertiesFile())
+				"-cp", runtime+"/*", "org.apache.kafka.connect.cli.ConnectStandalone", w.PropertiesFile())
 			cmd.Dir = w.dir
 			return cmd
 		}}
 	return w, w.process.start(ctx)
 }
+
+// Kill ends the worker by SIGKILL.
+func (w *ConnectWorker) Kill() error { return w.process.stop(syscall.SIGKILL) }
+
+// Start starts the worker again after Kill. It has forgotten its connectors, but not their offsets.
+func (w *ConnectWorker) Start(ctx context.Context) error { return w.process.start(ctx) }
 
 // PropertiesFile returns the path of the worker's settings.
 func (w *ConnectWorker) PropertiesFile() string { return filepath.Join(w.dir, "worker.properties") }
@@ -208,7 +241,7 @@ func (w *ConnectWorker) Close() (err error) {
 	return errors.Join(err, os.RemoveAll(w.dir))
 }
 
-// ConnectorSettings returns the names in the ConfigDef of a [ConnectWorker]'s connector. It needs no worker.
+// ConnectorSettings returns the names in the ConfigDef of a connector that [Connect] has. It needs no worker.
 func ConnectorSettings(ctx context.Context, class string) ([]string, error) {
 	jars, err := installConnectWorker(ctx)
 	if err != nil {
