@@ -27,7 +27,6 @@ const (
 const (
 	connectWorkerVersion = "4.1.2"
 	debeziumJDBCVersion  = "3.3.1.Final"
-	debeziumMySQLVersion = "3.7.1.Final"
 )
 
 var (
@@ -37,8 +36,6 @@ var (
 	connectIcebergPom []byte
 	//go:embed connect-jdbc.pom.xml
 	connectJDBCPom []byte
-	//go:embed connect-mysql.pom.xml
-	connectMySQLPom []byte
 	//go:embed connect_settings.java
 	connectSettingsMain []byte
 )
@@ -91,20 +88,6 @@ func Connect(ctx context.Context, brokers []string) (*ConnectWorker, error) {
 		return nil, err
 	}
 	return startWorker(ctx, brokers, jars.worker, map[string]string{"iceberg": jars.iceberg, "jdbc": jars.jdbc})
-}
-
-// ConnectMySQL starts a worker that has Debezium's MySQL connector and transforms, and Apicurio's Avro converter. It
-// runs no connector yet. Close it.
-func ConnectMySQL(ctx context.Context, brokers []string) (*ConnectWorker, error) {
-	runtime, err := installConnectRuntime(ctx)
-	if err != nil {
-		return nil, err
-	}
-	plugin, err := installJars(ctx, "Kafka Connect", "connect-debezium-mysql-"+debeziumMySQLVersion, connectMySQLPom)
-	if err != nil {
-		return nil, err
-	}
-	return startWorker(ctx, brokers, runtime, map[string]string{"mysql": plugin})
 }
 
 // startWorker takes the folder with the worker's jars, and that of each plugin by its name.

@@ -98,7 +98,10 @@ func (s *RegistryServer) AvroSettings() []string {
 		option + "as-confluent=true", option + "headers.enabled=false", option + "use-id=contentId", "schema.name.adjustment.mode=avro"}
 }
 
-const avroConverter = "converter=io.apicurio.registry.utils.converter.AvroConverter"
+const (
+	avroConverterClass = "io.apicurio.registry.utils.converter.AvroConverter"
+	avroConverter      = "converter=" + avroConverterClass
+)
 
 // streaming returns nil if the database has a replication connection that sends changes.
 func streaming(ctx context.Context, db *pgx.ConnConfig) error {
