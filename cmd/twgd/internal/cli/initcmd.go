@@ -21,12 +21,13 @@ func (prog *Program) initCommand() *cobra.Command {
 			"needs a change before it can load the sample, or if the source has no records to check it with.",
 		Example: "  twgd init --from orders.csv --to ./lake > twgd.yaml\n" +
 			"  twgd init --from balances.csv --set snapshot=true --to http://localhost:8181 --iceberg > twgd.yaml\n" +
-			"  twgd init --from kafka://localhost:9092/orders --to postgres://me@localhost/shop > twgd.yaml",
+			"  twgd init --from kafka://localhost:9092/orders --to postgres://me@localhost/shop > twgd.yaml\n" +
+			"  twgd init --from 'kafka://localhost:9092/mysql.shop.*' --to ./lake --delta > twgd.yaml",
 		Args: usage(cobra.NoArgs),
 	}
 	o := starter.Options{Format: prog.Format, Env: os.LookupEnv}
 	f := cmd.Flags()
-	f.StringVar(&o.From, "from", "", "a file, a directory, a pattern, a bucket URL, kafka://[USER@]HOST:PORT/TOPIC[?tls=true&mechanism=NAME], or postgres://USER@HOST/DATABASE[?tables=A,B]")
+	f.StringVar(&o.From, "from", "", "a file, a directory, a pattern, a bucket URL, kafka://[USER@]HOST:PORT/TOPIC[?tls=true&mechanism=NAME], or postgres://USER@HOST/DATABASE[?tables=A,B]; a TOPIC that ends in * selects all tables that Debezium sends to topics with that prefix")
 	f.StringVar(&o.To, "to", "", "a directory or a bucket URL for Parquet files, a postgres:// URL, or with --iceberg http(s)://CATALOG[?warehouse=NAME&namespace=NAME]")
 	f.BoolVar(&o.Delta, "delta", false, "write a Delta Lake table to the directory or bucket, instead of Parquet files")
 	f.BoolVar(&o.Iceberg, "iceberg", false, "write an Iceberg table through the REST catalog or Glue at --to, with the token in $ICEBERG_TOKEN if that is set")

@@ -33,7 +33,7 @@ const (
 
 type kafkaTopic struct {
 	brokers         []string
-	topic           string
+	topics          []string // nil if the draft's prefix selects them
 	tls             bool
 	user, mechanism string
 }
@@ -63,6 +63,9 @@ func newDraft(o Options) (*draft, error) {
 	fromEnv, _ := o.Env(RegistryVariable)
 	if err := d.setRegistry(cmp.Or(o.Registry, fromEnv)); err != nil {
 		return nil, fmt.Errorf("--registry: %w", err)
+	}
+	if o.Columns != "" && d.prefix != nil {
+		return nil, errors.New("--columns: the topics of a prefix have different columns; omit this flag")
 	}
 	if o.Columns != "" {
 		table, err := parseGlueTable(o.Columns)
@@ -119,6 +122,8 @@ func splitPattern(from string) (folder string, include []string) {
 
 var partitionFolders = regexp.MustCompile(`([^/=]+=[^/]*/)+$`)
 
+var topicStart = regexp.MustCompile(`^[A-Za-z0-9._-]+$`)
+
 // setTopic parses a kafka:// URL without its scheme. url.Parse refuses a list of brokers.
 func (d *draft) setTopic(rest string) error {
 	malformed := errors.New("expected kafka://[USER@]HOST:PORT[,HOST:PORT]/TOPIC[?tls=true&mechanism=NAME]")
@@ -135,10 +140,17 @@ func (d *draft) setTopic(rest string) error {
 	if hosts == "" || topic == "" || errors.Join(userErr, passwordErr, queryErr) != nil {
 		return malformed
 	}
-	d.topic = &kafkaTopic{topic: topic, user: user, tls: options.Get("tls") == "true", mechanism: strings.ToUpper(options.Get("mechanism"))}
+	d.topic = &kafkaTopic{user: user, tls: options.Get("tls") == "true", mechanism: strings.ToUpper(options.Get("mechanism"))}
 	if !slices.Contains([]string{"", "true", "false"}, options.Get("tls")) ||
 		slices.ContainsFunc(slices.Collect(maps.Keys(options)), func(name string) bool { return name != "tls" && name != "mechanism" }) {
 		return malformed
+	}
+	if prefix, ok := strings.CutSuffix(topic, "*"); !ok {
+		d.topic.topics = []string{topic}
+	} else if topicStart.MatchString(prefix) {
+		d.prefix = &topicPrefix{text: prefix, regex: "^" + regexp.QuoteMeta(prefix)}
+	} else {
+		return errors.New("expected the beginning of the topics' names before the asterisk, as in kafka://HOST:PORT/shop.*")
 	}
 	for broker := range strings.SplitSeq(hosts, ",") {
 		if strings.LastIndexByte(broker, ':') <= strings.LastIndexByte(broker, ']') {

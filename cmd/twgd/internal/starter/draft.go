@@ -16,6 +16,7 @@ type draft struct {
 
 	// From the arguments. One of topic, files and database is set, and one of lake, dsn and catalog.
 	topic      *kafkaTopic
+	prefix     *topicPrefix // nil unless topic stands for the topics of a database
 	files      *fileSet
 	database   *database
 	lake       config.Location
@@ -87,6 +88,9 @@ func (d *draft) replicates() bool { return d.dsn != "" || d.Delta || d.Iceberg }
 func (d *draft) summary() string {
 	if d.database != nil {
 		return d.database.summary()
+	}
+	if d.prefix != nil {
+		return d.prefix.summary(d.records, d.value)
 	}
 	if d.tableDeclared {
 		return fmt.Sprintf("The types are those of %s, compared with %s.", d.glue, plural.Count(d.records, "record"))

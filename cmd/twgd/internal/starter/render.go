@@ -33,6 +33,9 @@ func scalar(text string) string {
 	return strconv.Quote(strings.ReplaceAll(text, "${", "$${"))
 }
 
+// pattern returns YAML for a regular expression over the names of topics, which have no quotes.
+func pattern(regex string) string { return "'" + regex + "'" }
+
 func list(texts ...string) string {
 	items := make([]string, len(texts))
 	for i, text := range texts {
@@ -56,13 +59,21 @@ func (d *draft) render() string {
 	y.line(0, "node: {data_dir: %s, http_hosts: [localhost]} # beside another node on this machine, add http: 127.0.0.1:7490", scalar(state.Path+"/node"))
 	d.renderRegistry(&y)
 	y.line(0, "streams:")
+	d.renderStream(&y)
+	if d.prefix != nil && len(d.prefix.keyless) > 0 {
+		d.keylessStream().renderStream(&y)
+	}
+	return y.String()
+}
+
+func (d *draft) renderStream(y *document) {
 	y.line(1, "- name: %s", scalar(d.Name))
 	y.line(2, "source:")
 	switch {
 	case d.topic != nil:
-		d.renderTopic(&y)
+		d.renderTopic(y)
 	case d.database != nil:
-		d.renderDatabase(&y)
+		d.renderDatabase(y)
 	default:
 		y.line(3, "files:")
 		y.settings(4, d.fileSettings())
@@ -70,10 +81,9 @@ func (d *draft) render() string {
 	y.line(2, "raw: {to: %s} # keeps every record, so that tables can be audited and rebuilt", scalar(string(d.raw)))
 	y.line(2, "rollback: wait # an older copy of this file cannot undo an applied edit, such as a mask")
 	y.line(2, "audit: {time_share: 0.8} # background audits may use 80%% of a core, if new records need that")
-	d.renderDecode(&y)
+	d.renderDecode(y)
 	y.line(2, "sinks:")
-	d.renderSink(&y)
-	return y.String()
+	d.renderSink(y)
 }
 
 func (d *draft) renderRegistry(y *document) {
@@ -103,7 +113,12 @@ func (d *draft) renderRegistry(y *document) {
 
 func (d *draft) renderTopic(y *document) {
 	t := d.topic
-	all := settings{{key: "brokers", value: list(t.brokers...)}, {key: "topics", value: list(t.topic)}, {"group", "twgd-" + d.Name + "-" + d.storeID(), "each raw store needs its own"}}
+	selection := setting{key: "topics", value: list(t.topics...)}
+	if t.topics == nil {
+		selection = setting{key: "topics_regex", value: pattern(d.prefix.regex)}
+		y.comment(3, "topics_regex matches present and future topics that begin with "+d.prefix.text+", except those that are named above.")
+	}
+	all := settings{{key: "brokers", value: list(t.brokers...)}, selection, {"group", "twgd-" + d.Name + "-" + d.storeID(), "each raw store needs its own"}}
 	if t.tls {
 		all = append(all, setting{key: "tls.enabled", value: "true"})
 	}
@@ -203,21 +218,32 @@ func (d *draft) renderColumns(y *document) {
 	}
 }
 
+// below returns the location of a table in a lake. Unlike config.Location.Below, it keeps the braces of a placeholder.
+func below(lake, table string) string {
+	folder, query, _ := strings.Cut(lake, "?")
+	return strings.TrimSuffix(strings.TrimSuffix(folder, "/")+"/"+table+"?"+query, "?")
+}
+
 func (d *draft) renderSink(y *document) {
 	table, lake, options, remark := d.Name, string(d.lake), ", rows: typed", ""
 	switch key := d.overrides.value("key"); {
 	case d.value == opaque:
 		options = ""
 	case d.database != nil && d.replicates():
-		folder, query, _ := strings.Cut(lake, "?")
-		table, lake = "{topic}", strings.TrimSuffix(strings.TrimSuffix(folder, "/")+"/{topic}?"+query, "?")
-		options, remark = d.database.renameOption()+options+", keep: latest", "a replica of each table"
+		table, lake = "{topic}", below(lake, "{topic}")
+		options, remark = renameOption(d.database.renames)+options+", keep: latest", "a replica of each table"
 		if d.dsn != "" {
 			options += ", columns: source"
 		}
 		if d.database.mirrored {
 			table = "{schema}.{table}"
 		}
+	case d.prefix != nil && d.replicates():
+		table, options, remark = "{topic}"+changesSuffix, renameOption(d.prefix.renames)+options, "the changes of each table"
+		if d.decodesKey() {
+			table, options, remark = "{topic}", options+", keep: latest", "a replica of each table"
+		}
+		lake = below(lake, table)
 	case d.decodesKey() && d.replicates():
 		options, remark = options+", keep: latest", "a replica"
 	case d.isSnapshot():

@@ -119,6 +119,8 @@ func (d *draft) setOverrides() error {
 		return errors.New("it applies to files and topics; for a database, edit the printed configuration")
 	case d.overrides.value("from") != "":
 		return errors.New("give the source with --from")
+	case d.topic != nil && d.overrides.value("topics_regex") != "", d.prefix != nil && d.overrides.value("topics") != "":
+		return errors.New("select the topics with --from; kafka://HOST:PORT/PREFIX.* selects all tables that Debezium captures")
 	case d.isSnapshot() && !d.replicates():
 		return errors.New("a snapshot cannot replace the rows of Parquet files; add --delta, or write to Postgres or Iceberg")
 	}

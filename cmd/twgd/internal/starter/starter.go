@@ -68,9 +68,12 @@ func Write(ctx context.Context, o Options) (Result, error) {
 			return Result{}, fmt.Errorf("--columns: %w", err)
 		}
 	}
-	if d.database != nil {
+	switch {
+	case d.database != nil:
 		err = d.surveyDatabase(ctx)
-	} else {
+	case d.prefix != nil:
+		err = d.surveyPrefix(ctx)
+	default:
 		err = d.surveyRecords(ctx)
 	}
 	if err != nil {
@@ -236,7 +239,11 @@ func (d *draft) try(ctx context.Context) error {
 		}
 	}
 	if len(misfits) > 0 {
-		d.warnings = append(d.warnings, describeMisfits(misfits))
+		remedy := "Declare a type that holds them, such as text or json."
+		if d.prefix != nil { // a declaration would apply to all topics
+			remedy = "The first run says how to change the column's type."
+		}
+		d.warnings = append(d.warnings, describeMisfits(misfits)+" "+remedy)
 	}
 	text := fmt.Sprintf("%s would be rejected, the first with: %s", plural.Count(rejected, "sampled record"), strings.TrimSuffix(example, "."))
 	if rejected > rows {
@@ -264,7 +271,7 @@ func describeMisfits(byField map[string]int64) string {
 		total += n
 	}
 	most := slices.MaxFunc(slices.Sorted(maps.Keys(byField)), func(a, b string) int { return cmp.Compare(byField[a], byField[b]) })
-	return fmt.Sprintf("%s would not fit a column and go to _extra, %d of them in the field %s. Declare a type that holds them, such as text or json.",
+	return fmt.Sprintf("%s would not fit a column and go to _extra, %d of them in the field %s.",
 		plural.Count(total, "sampled value"), byField[most], termtext.Quote(most))
 }
 
