@@ -50,7 +50,7 @@ LONG = $(filter-out $(SIMULATION),$(call packages,testing\.Short))
 # Every test with the tag e2e belongs to one target: by its package if that is listed here, otherwise by its name.
 E2E_CLUSTER := ./test/cluster ./test/netlab
 E2E_TAKEOVER := ./test/takeover ./cmd/twgd/internal/fromconnect
-E2E_SEPARATE := $(E2E_CLUSTER) ./test/servers ./test/compat ./test/memory ./test/soak ./test/kill ./test/churn ./test/chaos ./test/dist ./test/kubernetes $(E2E_TAKEOVER)
+E2E_SEPARATE := $(E2E_CLUSTER) ./test/servers ./test/compat ./test/memory ./test/soak ./test/kill ./test/churn ./test/chaos ./test/dist ./test/kubernetes ./test/mysql $(E2E_TAKEOVER)
 e2e_packages = $(filter-out $(E2E_SEPARATE),$(call packages,$(1)))
 # Outside ./test, those tests call a package instead of the binary, so Go can cache their results.
 E2E_PROGRAM = $(filter ./test/%,$(call e2e_packages,^//go:build.*e2e))
@@ -96,7 +96,7 @@ RACE = ./cluster ./cmd/twgd/internal/cli ./sinks/raw ./sinks/iceberg ./sinks/del
 # Suites with deadlines for elections run alone.
 CI := "fmt-check build + tools" "test e2e-libs compat e2e / vet lint race-build" race
 CI_FULL := $(CI) "race-extra long + soak" \
-	"fuzz e2e-long e2e-release e2e-servers e2e-cluster e2e-shutdown e2e-upgrade takeover spark memory kill churn chaos dist-test kubernetes"
+	"fuzz e2e-long e2e-release e2e-servers e2e-cluster e2e-shutdown e2e-upgrade takeover mysql spark memory kill churn chaos dist-test kubernetes"
 # make -n would run a line that names MAKE, and every target would seem to pass.
 SUBMAKE := $(MAKE)
 # A recorded pass counts only with the same settings.
@@ -263,6 +263,12 @@ e2e-upgrade: build tools
 takeover: E2E_TIMEOUT = 40m
 takeover: build tools
 	$(E2E) -parallel $(PARALLEL) -run '$(call e2e_tests,$(E2E_TAKEOVER))' $(E2E_TAKEOVER) $(ARGS)
+
+##   mysql          replicate real MySQL through Debezium, which are installed on first use, during changes from SEED (random)
+.PHONY: mysql
+mysql: E2E_TIMEOUT = 40m
+mysql: build tools
+	$(E2E) -v ./test/mysql -seed $(SEED) $(ARGS)
 
 ##   spark          read the Parquet output with Spark, which is installed on first use
 .PHONY: spark

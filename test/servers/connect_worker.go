@@ -152,6 +152,11 @@ func (w *ConnectWorker) Describe(ctx context.Context, name string) ([]byte, erro
 	return w.call(ctx, http.MethodGet, "/connectors/"+name, nil)
 }
 
+// Offsets returns the JSON with the offsets that a connector has committed.
+func (w *ConnectWorker) Offsets(ctx context.Context, name string) ([]byte, error) {
+	return w.call(ctx, http.MethodGet, "/connectors/"+name+"/offsets", nil)
+}
+
 // Stop ends a connector's tasks gracefully, and keeps its settings and its consumer group.
 func (w *ConnectWorker) Stop(ctx context.Context, name string) error {
 	_, err := w.call(ctx, http.MethodPut, "/connectors/"+name+"/stop", nil)
