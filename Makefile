@@ -322,6 +322,15 @@ bench-peers: build
 demo: build
 	@bin/twgd demo $(ARGS)
 
+##   site           build the manual as a static site with an offline search in bin/site; needs Python 3.11 or newer with venv
+.PHONY: site
+site: MKDOCS = $(CACHE)/mkdocs-$(firstword $(shell cksum docs/site/requirements.txt))
+site:
+	@[ -f "$(MKDOCS)/installed" ] || { echo "installing MkDocs (once)" && python3 -m venv --clear "$(MKDOCS)" && \
+		"$(MKDOCS)/bin/pip" install --quiet --disable-pip-version-check --only-binary :all: -r docs/site/requirements.txt && touch "$(MKDOCS)/installed"; }
+	@NO_MKDOCS_2_WARNING=1 "$(MKDOCS)/bin/python" -B -m mkdocs build -f docs/site/mkdocs.yml
+	@echo "site: open file://$(CURDIR)/bin/site/index.html"
+
 ##   dist           build the release binaries, packages, image, chart and checksums in dist/, with RELEASE_TOOLCHAIN
 .PHONY: dist
 dist: go
