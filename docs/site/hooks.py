@@ -3,6 +3,7 @@
 import json
 import posixpath
 import re
+from collections import Counter
 from pathlib import Path
 
 from markdown_it import MarkdownIt
@@ -54,11 +55,24 @@ def from_github_dialect(markdown):
     return "\n".join("\n" * (number in starts) + " " * indents[number] + line for number, line in enumerate(lines))
 
 
+def github_anchors():
+    """Returns a function that gives the headings of one page the same anchors as GitHub does."""
+    seen = Counter()
+
+    def anchor(heading, _separator):
+        name = re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
+        repeats = seen[name]
+        seen[name] += 1
+        return f"{name}-{repeats}" if repeats else name
+
+    return anchor
+
+
 def linked_files(page):
-    """Returns the existing files and folders that a page links to, in the order of their first links."""
+    """Returns the existing files and folders that a page links to, in the order of the last link to each."""
     links = RELATIVE_LINK.findall(markdown_of(page))
-    paths = (posixpath.normpath(posixpath.join(posixpath.dirname(page), link)) for link in links)
-    return [path for path in dict.fromkeys(paths) if (ROOT / path).exists()]
+    paths = [posixpath.normpath(posixpath.join(posixpath.dirname(page), link)) for link in links]
+    return [path for i, path in enumerate(paths) if path not in paths[i + 1 :] and (ROOT / path).exists()]
 
 
 def section(folder):
@@ -82,8 +96,8 @@ def on_config(config):
     entries = linked_files("docs/README.md")
     config.nav = [{"Overview": "README.md"}]
     config.nav += [section(posixpath.dirname(page)) if page.endswith("/README.md") else page for page in entries]
-    # This replaces the script that the offline plugin would load from a CDN.
-    config.extra["polyfills"] = [SEARCH_WORKER]
+    # These replace the script that the offline plugin would load from a CDN.
+    config.extra["polyfills"] = [SEARCH_WORKER, "search.js"]
 
 
 def on_files(files, config):
@@ -95,17 +109,16 @@ def on_files(files, config):
         kind = File if path.endswith((".md", ".png", ".svg")) else Listing
         files.append(kind(path, str(ROOT), config.site_dir, config.use_directory_urls))
 
-    # A page at a file:// address may not start a worker from a file, but may start one from a string.
     worker = next(file for file in files if re.search(r"workers/search\.\w+\.min\.js$", file.src_uri))
-    address = f"URL.createObjectURL(new Blob([{json.dumps(worker.content_string)}]))"
-    script = f"window.Worker = class extends Worker {{ constructor() {{ super({address}) }} }}"
+    script = f"const searchWorkerSource = {json.dumps(worker.content_string)};"
     files.append(File.generated(config, SEARCH_WORKER, content=script))
 
 
-def on_page_markdown(markdown, page, **_):
+def on_page_markdown(markdown, page, config, **_):
+    config.mdx_configs["toc"]["slugify"] = github_anchors()
     path = page.file.src_uri
     if path.startswith("docs/guide/"):  # These pages only redirect the links of old releases.
         page.meta["search"] = {"exclude": True}
-    elif path.startswith(("docs/internals/", "test/", "CHANGELOG.md")):
+    elif isinstance(page.file, Listing) or path.startswith(("docs/internals/", "test/", "CHANGELOG.md")):
         page.meta["search"] = {"boost": 0.2}
     return from_github_dialect(markdown)

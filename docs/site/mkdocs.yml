@@ -27,7 +27,4 @@ plugins:
 markdown_extensions:
   - pymdownx.highlight
   - pymdownx.superfences: {relaxed_headers: true}
-  - toc:
-      permalink: true
-      # The same anchors as on GitHub.
-      slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}}
+  - toc: {permalink: true}
