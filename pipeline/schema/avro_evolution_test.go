@@ -209,6 +209,7 @@ func (f evolvingField) check(t *testing.T, row column.Value, decoded any, homes 
 	if extra, v := child(row, column.Extra); extra.ID != 0 && !v.Null() {
 		_, kept = scalarIn(parseCell(t, v).(map[string]any)[top.Name])
 	}
+	want = asBit(leaf.Type, want)
 	got, empty, fits := parseCell(t, cell), kept, holds(leaf.Type, want)
 	if !fits {
 		got, empty = empty, got
@@ -266,6 +267,20 @@ func canonical(v any) string {
 		return n.String()
 	}
 	return fmt.Sprint(v)
+}
+
+// asBit converts between a boolean and 0 or 1, if a column of type t stores v in the other form.
+func asBit(t column.Type, v any) any {
+	isNumber := t.Kind >= column.Int32 && t.Kind <= column.Decimal
+	switch {
+	case t.Kind == column.Bool && v == int32(0):
+		return false
+	case isNumber && v == false:
+		return 0
+	case isNumber && v == true:
+		return 1
+	}
+	return v
 }
 
 // holds decides with exact arithmetic whether a column can store a value.

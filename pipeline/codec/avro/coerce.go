@@ -44,8 +44,15 @@ func coercible(from, to column.Type) bool {
 		return false
 	case to.Kind == column.Text && !to.Numeric, from.Kind == column.Text && !from.Numeric:
 		return true
+	case to.Kind == column.Bool && (from.Kind == column.Int32 || from.Kind == column.Int64):
+		return true // MySQL's BOOLEAN is an integer, and Debezium sends it as either type
 	}
-	return from.Kind == to.Kind || isNumber(from) && isNumber(to)
+	return from.Kind == to.Kind || isNumber(from) && isNumber(to) || isBit(from.Kind, to)
+}
+
+// isBit reports whether a column stores a boolean as the number 0 or 1.
+func isBit(from column.Kind, to column.Type) bool {
+	return from == column.Bool && isNumber(to) && !to.Numeric
 }
 
 func compileCoercion(w *schema, t column.Type, path string, declared *column.Conversion) op {
@@ -98,6 +105,9 @@ func (d *decoder) store(o *op, c *column.Column, i int, text []byte) (cause stri
 	case isFloat(from) && text[0] != '"' && isNumber(c.Type()):
 		d.digits = appendPositional(d.digits[:0], d.float(from, i), from)
 		text = d.digits
+	case isBit(from, c.Type()):
+		d.digits = append(d.digits[:0], '0'+d.b[i])
+		text = d.digits
 	}
 	if declared != nil {
 		return d.converter.Append(c, text, *declared)
@@ -124,7 +134,7 @@ func (d *decoder) storeBinary(o *op, c *column.Column, i int) (cause string) {
 func (d *decoder) storeExact(c *column.Column, text []byte) (cause string) {
 	bare := bytes.Trim(text, `"`)
 	switch t := c.Type(); {
-	case t.Kind == column.Bool && string(bare) != "true" && string(bare) != "false",
+	case t.Kind == column.Bool && string(bare) != "true" && string(bare) != "false" && string(text) != "0" && string(text) != "1",
 		isNumber(t) && (len(bytes.Trim(bare, "-.0123456789")) > 0 || !json.Valid(bare)):
 		return inexact
 	case isFloat(t.Kind):

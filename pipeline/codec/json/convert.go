@@ -187,7 +187,7 @@ func appendExact(to *column.Column, s []byte, round column.Rounding) string {
 }
 
 // keepsMeaning reports whether a value may be converted for a column that nobody declared. There,
-// "007" is a code and not the number 7, and 1 or "no" is not a boolean.
+// "007" is a code and not the number 7, and "1" or "no" is not a boolean.
 func keepsMeaning(kind column.Kind, value []byte) bool {
 	text := bytes.Trim(value, `"`)
 	if len(text) == 0 {
@@ -195,7 +195,7 @@ func keepsMeaning(kind column.Kind, value []byte) bool {
 	}
 	switch kind {
 	case column.Bool:
-		return oneOf(text, "true", "false")
+		return oneOf(text, "true", "false") || oneOf(value, "0", "1")
 	case column.Int32, column.Int64, column.Decimal, column.Float32, column.Float64:
 		end, _ := scanner{text}.number(0)
 		return end == len(text) && (kind != column.Float32 || isFloat32(text)) || nonFinite(text) == len(text)

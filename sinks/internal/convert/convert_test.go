@@ -86,7 +86,10 @@ func TestJSONTakesTheTypeOfItsColumn(t *testing.T) {
 		misfit           bool
 	}{
 		{"boolean", `true`, `true`, false},
-		{"boolean", `1`, ``, true},
+		{"boolean", `1`, `true`, false},
+		{"boolean", `0`, `false`, false},
+		{"boolean", `2`, ``, true},
+		{"boolean", `"1"`, ``, true},
 		{"int", `-2147483648`, `-2147483648`, false},
 		{"int", `2147483648`, ``, true},
 		{"int", `1.5`, ``, true},

@@ -197,6 +197,8 @@ func (c *Converter) canConvert(field, stored column.Type) bool {
 		return c.open && !isNested(field)
 	}
 	switch field.Kind {
+	case column.Int32, column.Int64:
+		return stored.Kind == column.Bool
 	case column.Text:
 		// A schema has types of its own for numbers, booleans and bytes, so its text is not meant as one.
 		spelled := []column.Kind{column.Decimal, column.UUID, column.Date, column.Time, column.Timestamp, column.LocalTimestamp}

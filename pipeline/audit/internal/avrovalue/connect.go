@@ -28,6 +28,8 @@ func ParseConnect(schema datum.Value) *Connect {
 	c := &Connect{kind: schema.Member("type").Text, field: schema.Member("field").Text, forNull: schema.Member("default").Named(""),
 		node: node{logical: schema.Member("name").Text, scale: whole(schema.Member("parameters").Member("scale"))}}
 	switch c.kind {
+	case "boolean":
+		c.labels = []string{c.kind}
 	case "struct":
 		for _, f := range schema.Member("fields").Items {
 			c.fields = append(c.fields, *ParseConnect(f))
@@ -95,6 +97,7 @@ func (c *Connect) apply(v *datum.Value, arena *datum.Arena) (err error) {
 	if c.logical != "" {
 		*v = c.interpret(*v)
 	}
+	v.Type = c.labels
 	return nil
 }
 

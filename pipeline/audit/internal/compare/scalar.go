@@ -24,6 +24,9 @@ func sameScalar(want, got datum.Value) bool {
 	if sameBits(want, got) {
 		return true
 	}
+	if want.Kind == datum.Bool && len(want.Type) > 0 && (got.Kind == datum.Number || isFloat(got)) { // only a schema's boolean counts as 0 or 1
+		want = datum.OfInt(want.Int)
+	}
 	switch got.Kind {
 	case datum.Number:
 		return sameNumber(want, got.Text) || sameMicros(want, got.Text)
