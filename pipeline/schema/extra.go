@@ -1,7 +1,6 @@
 package schema
 
 import (
-	"fmt"
 	"iter"
 	"slices"
 
@@ -141,13 +140,13 @@ func (v *Values) holds(stored, declared column.Type) bool {
 // maxWarnings limits the warnings about one topic, whose producers choose the field names.
 const maxWarnings = 20
 
-// warn logs an event about a topic once.
-func (d *BatchDecoder) warn(t *topic, message, key, detail string) {
+// warn logs an event about a topic once. more has further keys and values.
+func (d *BatchDecoder) warn(t *topic, message, key, detail string, more ...any) {
 	if d.Log == nil || len(t.warned) >= maxWarnings || slices.Contains(t.warned, message+detail) {
 		return
 	}
 	t.warned = append(t.warned, message+detail)
-	d.Log.Warn(message, "topic", d.lacks.topic.Topic, key, detail, "event", true)
+	d.Log.Warn(message, append([]any{"topic", d.lacks.topic.Topic, key, detail, "event", true}, more...)...)
 }
 
 // warnMisfits reports the fields of a schema that the topic's columns do not cover.
@@ -158,7 +157,7 @@ func (d *BatchDecoder) warnMisfits(t *topic, writer []column.Field, rules column
 	}
 	for _, m := range misfits {
 		if m.Reason == column.Excluded && !d.declares(m.Path) {
-			d.warn(t, "field changed type; values that its column cannot hold are misfits, which the status lists for each sink", "field", fmt.Sprintf("%s is %v, column is %v", m.Path, m.Writer.Declared(), m.Column.Declared()))
+			d.noteChangedType(t, m)
 		}
 	}
 }

@@ -43,6 +43,7 @@ func (d *BatchDecoder) decodeValues(b *sinks.Batch, bounds Bounds) (values *colu
 	if t.shape == nil || len(d.lacks.refs) > 0 {
 		return nil, nil, false
 	}
+	d.warnChangedTypes(t, d.batch)
 	if d.batch.Rows() == len(b.Records) {
 		d.finished.Store(true)
 	}

@@ -107,6 +107,8 @@ type topic struct {
 	width    width    // of shape
 	rows     extended
 
+	changed map[string]changedType // by column
+
 	declared *declarations // nil until they have been read
 	values   *Values       // see valuesOf
 

@@ -4,6 +4,8 @@ package e2e
 
 import (
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -13,10 +15,19 @@ import (
 
 // The Connect schemas that Debezium's connector gives to some of MySQL's types.
 const (
-	mysqlBoolean = `"type":"boolean"`
-	mysqlTinyint = `"type":"int16"`
-	mysqlInt     = `"type":"int32"`
+	mysqlBoolean   = `"type":"boolean"`
+	mysqlTinyint   = `"type":"int16"`
+	mysqlInt       = `"type":"int32"`
+	mysqlVarchar   = `"type":"string"`
+	mysqlDouble    = `"type":"double"`
+	mysqlDate      = `"type":"int32","name":"io.debezium.time.Date"`
+	mysqlDatetime  = `"type":"int64","name":"io.debezium.time.Timestamp"`
+	mysqlTimestamp = `"type":"string","name":"io.debezium.time.ZonedTimestamp"`
 )
+
+func mysqlDecimal(precision, scale int) string {
+	return fmt.Sprintf(`"type":"bytes","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"%d","connect.decimal.precision":"%d"}`, scale, precision)
+}
 
 // migrating is a stream that keeps a replica of each of its topics in Postgres, Iceberg and Delta.
 type migrating struct {
@@ -89,4 +100,54 @@ func TestBooleansAndIntegersShareAColumn_Long(t *testing.T) {
 	m.loadCleanly()
 	m.inPostgres("active || ' ' || flag", "true 0|true 1|false 0")
 	m.inLakes(map[string]string{"active": "True|True|False", "flag": "0|1|0"})
+}
+
+var printedRetype = regexp.MustCompile(`twgd columns retype -c \S+ (--stream \S+ --topic \S+ --column (\w+) --type '?([\w(),]+)'?)`)
+
+// followAdvice runs the distinct retype commands in a log, and returns their columns with the new types.
+func (m migrating) followAdvice(log string) string {
+	m.t.Helper()
+	var retyped []string
+	for _, command := range printedRetype.FindAllStringSubmatch(log, -1) {
+		if change := command[2] + " " + command[3]; !slices.Contains(retyped, change) {
+			retyped = append(retyped, change)
+			m.twgd(0, "columns retype "+strings.ReplaceAll(command[1], "'", ""))
+		}
+	}
+	slices.Sort(retyped)
+	return strings.Join(retyped, ", ")
+}
+
+func TestPrintedRetypesEndTheMisfitsOfMigrations_Long(t *testing.T) {
+	t.Parallel()
+	m := layMigrating(t, debeziumDecoding, nil)
+	const midnight, noon = "1709164800000", "1709208000000" // of 29 February 2024
+	m.Send(mysqlRow(mysqlID(1), mysqlField{"price", mysqlInt, "5"}, mysqlField{"rate", mysqlDecimal(10, 2), `"AJY="`},
+		mysqlField{"day", mysqlDate, "19782"}, mysqlField{"seen", mysqlDatetime, noon}, mysqlField{"made", mysqlTimestamp, `"2024-02-29T12:00:00Z"`},
+		mysqlField{"zip", mysqlInt, "53111"}, mysqlField{"state", mysqlBoolean, "true"}, mysqlField{"weight", mysqlInt, "3"}))
+	m.loadCleanly()
+	migrated := func(id int, price, rate, day, made, zip, state, weight string) harness.Record {
+		return mysqlRow(mysqlID(id), mysqlField{"price", mysqlDecimal(10, 2), price}, mysqlField{"rate", mysqlDecimal(12, 4), rate},
+			mysqlField{"day", mysqlDatetime, day}, mysqlField{"seen", mysqlTimestamp, `"2024-03-01T08:00:00Z"`}, mysqlField{"made", mysqlDatetime, made},
+			mysqlField{"zip", mysqlVarchar, zip}, mysqlField{"state", mysqlTinyint, state}, mysqlField{"weight", mysqlDouble, weight})
+	}
+	m.Send(migrated(2, `"Arw="`, `"Yag="`, midnight, "null", `"10115"`, "0", "4.0"))
+	if advice := m.followAdvice(m.twgd(0, "run --once --strict")); advice != "" {
+		t.Errorf("values that fit their columns led to %s", advice)
+	}
+	m.twgd(0, "audit --values --strict")
+
+	m.Send(migrated(3, `"B88="`, `"MDk="`, noon, noon, `"SW1A"`, "2", "0.5"))
+	log := m.twgd(3, "run --once --strict", "day is timestamp_ntz, column is date", `price is decimal\(10,2\), column is int32`)
+	const want = "day timestamp_ntz, made timestamp_ntz, price decimal(12,2), rate decimal(12,4), state bigint, weight double, zip text"
+	if advice := m.followAdvice(log); advice != want {
+		t.Errorf("the log advises %s, want %s", advice, want)
+	}
+	m.loadCleanly()
+	m.inPostgres("concat_ws(' ', price, rate, zip, state, weight, _extra)", "5.00 1.5000 53111 1 3|7.00 2.5000 10115 0 4|19.99 1.2345 SW1A 2 0.5")
+	m.inPostgres("concat_ws(', ', day, seen, made)",
+		"2024-02-29 00:00:00, 2024-02-29 12:00:00, 2024-02-29 12:00:00|2024-02-29 00:00:00, 2024-03-01 08:00:00|2024-02-29 12:00:00, 2024-03-01 08:00:00, 2024-02-29 12:00:00")
+	m.inLakes(map[string]string{"price": "5.00|7.00|19.99", "rate": "1.5000|2.5000|1.2345", "zip": "53111|10115|SW1A", "state": "1|0|2", "weight": "3.0|4.0|0.5",
+		"day": "2024-02-29 00:00:00|2024-02-29 00:00:00|2024-02-29 12:00:00", "seen": "2024-02-29 12:00:00|2024-03-01 08:00:00|2024-03-01 08:00:00",
+		"made": "2024-02-29 12:00:00|None|2024-02-29 12:00:00", "_extra": "None|None|None"})
 }

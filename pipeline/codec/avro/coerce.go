@@ -46,6 +46,8 @@ func coercible(from, to column.Type) bool {
 		return true
 	case to.Kind == column.Bool && (from.Kind == column.Int32 || from.Kind == column.Int64):
 		return true // MySQL's BOOLEAN is an integer, and Debezium sends it as either type
+	case from.Kind == column.Date && to.Kind == column.LocalTimestamp, from.Kind == column.LocalTimestamp && to.Kind == column.Date:
+		return true // a date is its midnight
 	}
 	return from.Kind == to.Kind || isNumber(from) && isNumber(to) || isBit(from.Kind, to)
 }
@@ -59,7 +61,7 @@ func compileCoercion(w *schema, t column.Type, path string, declared *column.Con
 	switch from := w.natural(); {
 	case w.kind == "string" && t.Kind == column.Text && !t.Numeric && declared == nil:
 		return op{code: opText, path: path, writer: w}
-	case declared != nil || coercible(from, t):
+	case declared != nil || coercible(from, t) || w.origin == zonedTimestamp && t.Kind == column.LocalTimestamp:
 		return op{code: opCoerce, path: path, writer: w, to: t.Kind, coercion: &coercion{from.Kind, declared}}
 	}
 	return op{code: opMisfit, path: path, writer: w}
@@ -102,6 +104,8 @@ func (d *decoder) store(o *op, c *column.Column, i int, text []byte) (cause stri
 		return ""
 	case from == column.Float64 && o.to == column.Float32 && declared == nil:
 		return narrow(c, d.float(from, i))
+	case from == column.Timestamp && o.to == column.LocalTimestamp && declared == nil:
+		text = bytes.Replace(text, []byte(`Z"`), []byte(`"`), 1) // any other offset would be lost, so it does not fit
 	case isFloat(from) && text[0] != '"' && isNumber(c.Type()):
 		d.digits = appendPositional(d.digits[:0], d.float(from, i), from)
 		text = d.digits

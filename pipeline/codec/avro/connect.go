@@ -30,6 +30,8 @@ const (
 	connectType   = "connect.type"
 	connectNumber = "org.apache.kafka.connect.data.Decimal"
 	variableScale = "io.debezium.data.VariableScaleDecimal"
+
+	zonedTimestamp = "io.debezium.time.ZonedTimestamp"
 )
 
 var numericText = column.Type{Kind: column.Text, Numeric: true}

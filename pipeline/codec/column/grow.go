@@ -210,7 +210,12 @@ func (g *grower) merge(have, writer Type, path string, depth int) Type {
 	case member >= 0:
 		have.Fields = g.fields(have.Fields, []Field{{Name: writer.Name, Type: writer}}, path+".", depth+1)
 	case writer.Fallback != nil && !have.Takes(writer) && !widens(have, writer):
-		return g.merge(have, *writer.Fallback, path, depth)
+		known := len(g.misfits)
+		have = g.merge(have, *writer.Fallback, path, depth)
+		if len(g.misfits) > known && g.misfits[known].Path == path {
+			g.misfits[known].Writer = writer // and not the type that encodes it
+		}
+		return have
 	case writer.Union && have.Kind == Struct:
 		return g.mergeUnion(have, writer.Fields, path, depth)
 	case have.Kind == writer.Kind && have.Kind >= Struct:

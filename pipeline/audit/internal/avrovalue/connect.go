@@ -27,6 +27,9 @@ type Connect struct {
 func ParseConnect(schema datum.Value) *Connect {
 	c := &Connect{kind: schema.Member("type").Text, field: schema.Member("field").Text, forNull: schema.Member("default").Named(""),
 		node: node{logical: schema.Member("name").Text, scale: whole(schema.Member("parameters").Member("scale"))}}
+	if c.logical == Zoned {
+		c.labels = []string{c.kind, Zoned}
+	}
 	switch c.kind {
 	case "boolean":
 		c.labels = []string{c.kind}

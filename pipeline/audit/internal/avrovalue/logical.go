@@ -16,6 +16,9 @@ const (
 	debezium      = "io.debezium.time."
 	variableScale = "io.debezium.data.VariableScaleDecimal"
 
+	// Zoned is in datum.Value.Type of the texts that Debezium marks as instants.
+	Zoned = debezium + "ZonedTimestamp"
+
 	// maxDecimalBytes bounds the time spent on converting a decimal to digits.
 	maxDecimalBytes = 4096
 )

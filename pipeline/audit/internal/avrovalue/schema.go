@@ -63,6 +63,9 @@ func (s *Schema) parse(v datum.Value, namespace string) (*node, error) {
 	}
 	n := &node{kind: kind.Text, labels: []string{kind.Text}, size: whole(v.Member("size"))}
 	n.logical, n.scale = logicalType(v)
+	if n.logical == Zoned {
+		n.labels = append(n.labels, Zoned)
+	}
 	switch n.kind {
 	case "null", "boolean", "int", "long", "float", "double", "bytes", "string":
 		return n, nil

@@ -4,11 +4,13 @@ import (
 	"encoding/hex"
 	"math"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/datum"
+	"github.com/stream-arrow/twgd/pipeline/audit/internal/avrovalue"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/codec/json"
 )
@@ -41,6 +43,9 @@ func sameScalar(want, got datum.Value) bool {
 			return want.Text == got.Text
 		}
 	case datum.LocalTimestamp:
+		if slices.Contains(want.Type, avrovalue.Zoned) { // a column without a zone holds those in UTC
+			want = datum.OfText(strings.TrimSuffix(want.Text, "Z"))
+		}
 		if day, ok := respell(want, datum.Date); ok && got.Plain() == day.Plain()+"T00:00:00" {
 			_, zoned := respell(want, datum.Timestamp)
 			return !zoned

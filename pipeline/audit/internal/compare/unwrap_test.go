@@ -118,3 +118,28 @@ func TestMongoDBChangeEvents(t *testing.T) {
 	auditChanges(t, schema.Schema{Encoding: schema.JSON}, []forgery{{"1", event, "ab", "ac", "_id"},
 		{"1", `{"schema":{"type":"struct","fields":[{"type":"string","field":"op"},{"type":"string","name":"io.debezium.data.Json","field":"after"}]},"payload":` + event + `}`, "1.5", "2.5", "n"}})
 }
+
+func TestValuesInTheColumnOfAnEarlierType(t *testing.T) {
+	event := func(typ, value string) string {
+		return `{"schema":{"type":"struct","fields":[{"type":"string","field":"op"},{"type":"struct","field":"after","fields":[{"field":"v",` + typ +
+			`}]}]},"payload":{"op":"u","after":{"v":` + value + `}}}`
+	}
+	const (
+		boolean, integer = `"type":"boolean"`, `"type":"int16"`
+		date             = `"type":"int32","name":"io.debezium.time.Date"`
+		local            = `"type":"int64","name":"io.debezium.time.Timestamp"`
+		zoned            = `"type":"string","name":"io.debezium.time.ZonedTimestamp"`
+	)
+	for _, c := range []struct{ column, field, value, old, new string }{
+		{boolean, integer, `1`, `"v":1`, `"v":2`},
+		{integer, boolean, `true`, `true`, `false`},
+		{date, local, `86400000`, `86400000`, `86400001`},
+		{local, date, `19782`, `19782`, `19783`},
+		{local, zoned, `"2024-02-29T12:00:00Z"`, `00Z`, `00+01:00`},
+	} {
+		auditChanges(t, schema.Schema{Encoding: schema.JSON}, []forgery{
+			{key: `1`, value: event(c.column, "null")},
+			{`1`, event(c.field, c.value), c.old, c.new, "v"},
+		})
+	}
+}

@@ -1,0 +1,112 @@
+package schema
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	planner "github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
+)
+
+// This file reports the fields whose schemas give them other types than their columns have.
+
+const changedTypeWarning = "field changed type; values that its column cannot hold are misfits, which the status lists for each sink"
+
+// changedType is such a top-level field.
+type changedType struct {
+	column.Misfit             // for the latest schema
+	common        column.Type // holds the values of the column and of all schemas so far
+}
+
+func describeChange(m column.Misfit) string {
+	return fmt.Sprintf("%s is %v, column is %v", m.Path, m.Writer.Declared(), m.Column.Declared())
+}
+
+// noteChangedType reports a field, or leaves that to warnChangedTypes if `twgd columns retype` applies to its column.
+// All values of such a field may fit, as those of an integer that is only 0 or 1 fit a boolean.
+func (d *BatchDecoder) noteChangedType(t *topic, m column.Misfit) {
+	if m.Column.Kind == column.LocalTimestamp && m.Writer.Kind == column.Timestamp && m.Writer.Fallback != nil {
+		d.warn(t, "field has a time zone and its column has none; the times are stored in UTC", "field", describeChange(m))
+	}
+	at := column.Match(t.shape.Fields, []column.Field{{Name: m.Path}})[0]
+	if d.keys || at < 0 {
+		d.warn(t, changedTypeWarning, "field", describeChange(m))
+		return
+	}
+	if t.changed == nil {
+		t.changed = map[string]changedType{}
+	}
+	name, common := t.shape.Fields[at].Name, commonType(m.Column, m.Writer)
+	if earlier, known := t.changed[name]; known {
+		common = commonType(common, earlier.common)
+	}
+	t.changed[name] = changedType{m, common}
+}
+
+// warnChangedTypes reports the changed fields that have misfits among the values, with the command that makes room for them.
+func (d *BatchDecoder) warnChangedTypes(t *topic, values *column.Batch) {
+	if d.Log == nil || len(t.changed) == 0 {
+		return
+	}
+	var names []string
+	for _, name := range extraFields(values) {
+		if _, changed := t.changed[string(name)]; changed && !slices.Contains(names, string(name)) {
+			names = append(names, string(name))
+		}
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, name := range names {
+		c := t.changed[name]
+		if SameType(c.common, c.Column) || d.identifiesRows(name) {
+			d.warn(t, changedTypeWarning, "field", describeChange(c.Misfit))
+			continue
+		}
+		command := planner.RetypeCommand(d.Stream, d.lacks.topic.Topic, name, TypeName(c.common))
+		d.warn(t, changedTypeWarning+"; the command gives the column a type that holds them", "field", describeChange(c.Misfit), "command", command)
+	}
+}
+
+// identifiesRows reports whether a replica has a column in its key, whose type no retype changes.
+func (d *BatchDecoder) identifiesRows(name string) bool {
+	if !d.Unwrap.Replica || d.keyDecoder == nil {
+		return false
+	}
+	key := d.keyDecoder.topicOf(d.lacks.topic).shape
+	return key != nil && key.Index(name) >= 0
+}
+
+// commonType returns a type that ParseType knows, and that holds all values of a column and of a writer's field.
+func commonType(have, writer column.Type) column.Type {
+	haveDigits, writerDigits := wholeDigits(have), wholeDigits(writer)
+	scale := max(have.Scale, writer.Scale)
+	precision := max(haveDigits, writerDigits) + scale
+	either := func(k column.Kind) bool { return have.Kind == k || writer.Kind == k }
+	switch {
+	case have.Kind >= column.JSON || writer.Kind >= column.JSON, either(column.Bytes):
+		return column.Type{Kind: column.JSON}
+	case hasDate(have.Kind) && hasDate(writer.Kind) && (!either(column.Timestamp) || writer.Fallback != nil):
+		return column.Type{Kind: column.LocalTimestamp} // only Debezium's instants fit it; its types have a fallback
+	case have.Kind > column.Decimal || writer.Kind > column.Decimal:
+	case either(column.Float32) || either(column.Float64):
+		if precision <= doubleDigits {
+			return column.Type{Kind: column.Float64}
+		}
+	case !either(column.Decimal):
+		return column.Type{Kind: column.Int64}
+	case precision <= column.MaxPrecision:
+		return column.Type{Kind: column.Decimal, Precision: precision, Scale: scale}
+	}
+	return column.Type{Kind: column.Text}
+}
+
+// doubleDigits is the number of decimal digits that a double always preserves.
+const doubleDigits = 15
+
+var integerDigits = map[column.Kind]int{column.Bool: 1, column.Int32: 10, column.Int64: 19}
+
+// wholeDigits returns how many digits an exact number has before its point, and 0 for other types.
+func wholeDigits(t column.Type) int { return cmp.Or(integerDigits[t.Kind], t.Precision-t.Scale) }
+
+func hasDate(k column.Kind) bool { return isTime(k) && k != column.Time }
