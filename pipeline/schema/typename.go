@@ -22,8 +22,11 @@ var (
 	quotedName = regexp.MustCompile(`^"(?:[^"]|"")*"`)
 )
 
-// ParseType returns a column type by its name in decode.value.columns.
+// ParseType returns a column type by its name in decode.value.columns, or by the name interval, which only a retype can use.
 func ParseType(name string) (column.Type, error) {
+	if name == column.Interval {
+		return column.Type{Kind: column.Time, Origin: column.Interval}, nil
+	}
 	t, err := parseOpenType(name)
 	if err == nil {
 		err = checkNested(t, 1)

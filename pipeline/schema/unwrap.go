@@ -219,7 +219,10 @@ func (e *envelopes) open(u Unwrapping, value []byte) (s *inlineSchema, payload [
 func (v *Values) keeps(path []string) bool {
 	if v.Unwrap.Debezium {
 		if len(path) == 1 {
-			return path[0] == "op" || path[0] == "after" || path[0] == "before" && v.Unwrap.Replica
+			return path[0] == "op" || path[0] == "after" || path[0] == "source" || path[0] == "before" && v.Unwrap.Replica
+		}
+		if path[0] == "source" { // the name of its type identifies the connector
+			return false
 		}
 		path = path[1:]
 	}

@@ -107,6 +107,8 @@ func (t *valueType) mayHold(k column.Kind) bool {
 		return isNumber || k == column.Bool
 	case formatLocalTimestamp:
 		return k == column.LocalTimestamp || k == column.Date || k == column.Timestamp && t.utc
+	case formatInterval:
+		return k == column.Time
 	case formatArray:
 		return k == column.List
 	case formatComposite:

@@ -65,6 +65,8 @@ func (c *converter) fromValue(b []byte, t *valueType, v column.Value, d *documen
 	case k == column.Int32 || k == column.Int64 || k == column.Decimal:
 		n, scale := unscaled(v)
 		return c.fromUnscaled(b, t, n, scale)
+	case k == column.Time && t.format == formatInterval:
+		return c.fromString(b, t, appendClock(nil, v.Int()))
 	case k == column.List:
 		return c.fromList(b, t, v, d)
 	case k == column.Struct && t.format == formatComposite:

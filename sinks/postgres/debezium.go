@@ -16,7 +16,7 @@ import (
 // debeziumKinds has the kinds that a type is encoded as, by its receive function. JSON without a schema
 // has other kinds of numbers and objects.
 var debeziumKinds = map[string][]column.Kind{
-	"interval_recv": {column.Int64, column.Decimal, column.Float64, column.Time},
+	"interval_recv": {column.Int64, column.Decimal, column.Float64},
 	"bit_recv":      {column.Bytes, column.Bool},
 	"varbit_recv":   {column.Bytes, column.Bool},
 	"point_recv":    {column.Struct, column.JSON},
@@ -33,8 +33,6 @@ func (c *converter) fromEncoded(b []byte, t *valueType, v column.Value, d *docum
 	switch d.kind {
 	case column.Bytes:
 		return bitsFromBytes(b, t, v.Bytes())
-	case column.Time:
-		return c.fromString(b, t, appendClock(nil, v.Int()))
 	case column.Decimal, column.Float64:
 		if n, ok := new(big.Rat).SetString(string(d.append(nil, v))); ok {
 			return c.fromJSON(b, t, []byte(n.RatString()))

@@ -1,9 +1,11 @@
 package postgres
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -39,6 +41,7 @@ type tally struct {
 	index      map[string]int
 	key        []byte
 	collisions []collision
+	spans      []sinks.Misfit // the fields with a value that an interval column would hold
 }
 
 // add counts one value, and reports whether it is the first of its field.
@@ -70,13 +73,21 @@ func (s *survey) count() *tally {
 		s.eachUnplaced(func(field int) { t.add(topic, []byte(s.at.shape.Fields[field].Name)) })
 		for n := range s.loose {
 			f := &s.loose[n]
-			if s.isMisfit(i, f) && t.add(topic, s.nameOf(f)) && f.column != noField && s.claims[f.column] != n+1 {
-				t.collisions = append(t.collisions, collision{s.plan.columns[f.column].name, s.owner(f.column), string(s.nameOf(f))})
+			if !s.isMisfit(i, f) || !t.add(topic, s.nameOf(f)) || f.column == noField {
+				continue
+			}
+			if c := &s.plan.columns[f.column]; s.claims[f.column] != n+1 {
+				t.collisions = append(t.collisions, collision{c.name, s.owner(f.column), string(s.nameOf(f))})
+			} else if c.typ.format == formatTime && span.Match(f.value) {
+				t.spans = append(t.spans, sinks.Misfit{Topic: topic, Field: string(s.nameOf(f))})
 			}
 		}
 	}
 	return t
 }
+
+// span matches the JSON of a time that may be outside a day, such as MySQL's 838:59:59.
+var span = regexp.MustCompile(`^"-?\d{2,3}:\d\d:\d\d(\.\d{1,6})?"$`)
 
 // owner returns the field that has column k in the current row.
 func (s *survey) owner(k int) string {
@@ -89,6 +100,7 @@ func (s *survey) owner(k int) string {
 // tellMisfits logs what is new in a tally, and returns its counts.
 func (s *Sink) tellMisfits(t *table, counts *tally) []sinks.Misfit {
 	s.tellCollisions(t, counts.collisions)
+	s.tellSpans(t, counts.spans)
 	if counts.dropped {
 		var fields []string
 		for _, m := range counts.misfits {
@@ -97,6 +109,20 @@ func (s *Sink) tellMisfits(t *table, counts *tally) []sinks.Misfit {
 		s.tellLeft(t, fields)
 	}
 	return counts.misfits
+}
+
+// tellSpans logs once how a time column can hold the values of a field that are outside a day.
+func (s *Sink) tellSpans(t *table, fields []sinks.Misfit) {
+	if s.opts.Derived { // its query decides the type
+		return
+	}
+	s.mu.Lock()
+	fields = remember(s.mu.spans, fields)
+	s.mu.Unlock()
+	for _, f := range fields {
+		s.opts.Log.Warn("a time column cannot hold times outside a day; the command changes it to interval", "table", t.name.String(),
+			"field", f.Field, "command", change.RetypeCommand(s.opts.Stream, f.Topic, f.Field, column.Interval), "event", true)
+	}
 }
 
 // tellLeft logs once which fields the table has no column for. Loads of several topics alternate, so

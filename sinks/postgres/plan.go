@@ -45,7 +45,17 @@ func sqlTypeFor(t column.Type) string {
 	if t.Numeric {
 		return homes[column.Decimal].sqlType
 	}
+	if t.Origin == column.Interval {
+		return intervalType
+	}
 	return homes[t.Kind].sqlType
+}
+
+const intervalType = "interval"
+
+// isAddedType reports whether twgd adds columns of an SQL type.
+func isAddedType(sqlType string) bool {
+	return sqlType == intervalType || slices.ContainsFunc(homes[:], func(h home) bool { return h.sqlType == sqlType })
 }
 
 func (f *found) required() bool   { return f.notNull || f.typ.notNull }
@@ -89,8 +99,7 @@ type plan struct {
 // spills reports whether a value that does not fit c goes to column.Extra. Otherwise its row is rejected.
 // A column that is narrower than those twgd creates is a constraint that its designer wants enforced.
 func (p *plan) spills(c *found, m mismatch) bool {
-	return p.extra != nil && !c.required() &&
-		(m == wrongKind || slices.ContainsFunc(homes[:], func(h home) bool { return h.sqlType == c.sqlType }))
+	return p.extra != nil && !c.required() && (m == wrongKind || isAddedType(c.sqlType))
 }
 
 // places says where the fields of one shape go.

@@ -140,6 +140,7 @@ type Sink struct {
 		id    record.ID       // of the stream; zero until it is known
 
 		collisions map[collision]bool          // that were logged
+		spans      map[sinks.Misfit]bool       // likewise; see tally
 		keyRuns    map[record.Partition]keyRun // as of the last commit; nil until one is not empty
 	}
 }
@@ -175,6 +176,7 @@ func New(opts Options) (*Sink, error) {
 	s := &Sink{opts: opts, name: n, pool: newPoolClient(config, opts)}
 	s.repairer = func(string) *Sink { return s }
 	s.mu.collisions = map[collision]bool{}
+	s.mu.spans = map[sinks.Misfit]bool{}
 	s.target = fmt.Sprintf("postgres://%s/%s/%s", address(config), config.Database, n)
 	return s, nil
 }

@@ -141,12 +141,7 @@ func suitsType(sqlType string, t column.Type) bool {
 }
 
 func (c retyping) managed() bool {
-	for _, h := range homes {
-		if h.sqlType == c.column.sqlType {
-			return !c.column.notNull && !c.column.filled
-		}
-	}
-	return false
+	return isAddedType(c.column.sqlType) && !c.column.notNull && !c.column.filled
 }
 
 // castSQL converts through text, which fails where a direct cast would round.

@@ -53,12 +53,12 @@ func rowIn(envelope *schema, name string) *schema {
 
 // Fields implements codec.Format.
 func (f changeFormat) Fields(s codec.Schema) ([]column.Field, error) {
-	_, row, err := f.resolve(s)
+	envelope, row, err := f.resolve(s)
 	if row == nil {
 		return nil, err
 	}
 	t := f.format.typer()
-	return f.format.declareFields(t.fields(row)), nil
+	return f.format.declareFields(f.format.markIntervals(envelope, t.fields(row))), nil
 }
 
 // Compile implements codec.Format.

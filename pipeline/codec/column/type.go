@@ -58,6 +58,7 @@ type Type struct {
 	Name string
 	// Origin is the name of the writer's type in Kafka Connect, such as int16 or io.debezium.time.ZonedTime. It is set
 	// only if the stream replaces a sink connector, and the column that this connector would add depends on it.
+	// It can also be Interval.
 	Origin string
 	// Default is the default of the writer's field, as JSON. It is set only if the stream replaces a JDBC sink, which
 	// gives it to a new column.
@@ -72,6 +73,10 @@ type Type struct {
 	// Fallback is used instead of this type if an existing column cannot take it.
 	Fallback *Type
 }
+
+// Interval is the Origin of a Time whose field can be negative or exceed a day. Such values are in the column Extra,
+// from which a sink takes them if its column can hold them.
+const Interval = "interval"
 
 // MaxPrecision is how many digits a Decimal can have.
 const MaxPrecision = 38
@@ -92,6 +97,9 @@ func (t Type) String() string {
 	}
 	if t.Numeric {
 		return "numeric"
+	}
+	if t.Origin == Interval {
+		return Interval
 	}
 	return t.Kind.String()
 }

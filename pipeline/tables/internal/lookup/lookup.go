@@ -46,6 +46,9 @@ func ParseType(name string) (column.Type, error) {
 	if err == nil && len(t.Fields) > 0 {
 		err = errors.New("a lookup has no lists or structs; use json")
 	}
+	if t.Origin == column.Interval {
+		err = errors.New("a lookup has no intervals; use text")
+	}
 	return t, err
 }
 
