@@ -288,6 +288,10 @@ func (c *Config) Values(raw objstore.Bucket, stream string) *Values {
 	out.Others = othersByName[v.Others]
 	out.inferJSON = v.Others == "json"
 	out.XML, out.Unwrap, out.Key = v.xmlMapping(), v.unwrapping(), c.keyValues(raw, stream)
+	out.ignoresCase = !v.changes && (v.Unwrap != "" || out.Unwrap.Flattened)
+	if out.Key != nil {
+		out.Key.ignoresCase = out.ignoresCase
+	}
 	if out.Unwrap.Connect { // the records of a translated schema have generated names
 		out.RecordType = "never"
 	}

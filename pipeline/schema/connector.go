@@ -73,7 +73,20 @@ func absentFields(shape *column.Shape, writer []column.Field) (names []string) {
 
 // KeptIfAbsent returns the fields of a topic that keep their values in a replica if a record's schema lacks them.
 func (v *Values) KeptIfAbsent(ctx context.Context, topic string) (names []string, _ error) {
-	if !v.keepsAbsent() || v.Bucket == nil {
+	if !v.keepsAbsent() {
+		return nil, nil
+	}
+	shapes, err := v.shapesOf(ctx, topic)
+	for _, shape := range shapes {
+		names = append(names, absentFields(shape, nil)...)
+	}
+	slices.Sort(names)
+	return slices.Compact(names), err
+}
+
+// shapesOf returns the newest columns of each topic that has had a name.
+func (v *Values) shapesOf(ctx context.Context, topic string) (shapes []*column.Shape, _ error) {
+	if v.Bucket == nil {
 		return nil, nil
 	}
 	anyID := columnsOf(v.Bucket, v.Stream, record.Partition{Topic: topic}).dir
@@ -90,8 +103,7 @@ func (v *Values) KeptIfAbsent(ctx context.Context, topic string) (names []string
 		if err != nil {
 			return nil, fmt.Errorf("read the columns of topic %s: %w", topic, err)
 		}
-		names = append(names, absentFields(shape, nil)...)
+		shapes = append(shapes, shape)
 	}
-	slices.Sort(names)
-	return slices.Compact(names), nil
+	return shapes, nil
 }

@@ -28,6 +28,9 @@ func (v *Values) fields(have *column.Shape, s Schema) ([]column.Field, column.Ru
 		return nil, rules, err
 	}
 	writer, err := format.Fields(s.Schema)
+	if v.ignoresCase && !v.Unwrap.schemaless(s) {
+		writer = withOtherCase(have.Fields, writer)
+	}
 	if sampled, _ := v.sampledFields(s); sampled != nil { // format has checked them
 		return v.withSampled(have, writer, sampled), rules, err
 	}

@@ -66,6 +66,8 @@ type Values struct {
 
 	alwaysDouble bool // Lenient does not guess that a new field has only whole numbers
 
+	ignoresCase bool // see withOtherCase
+
 	embedded bool // the source describes its values
 	sampled  bool // it may name their types; see sampledRef
 	keys     bool // it is the Key of another

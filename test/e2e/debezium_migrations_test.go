@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"bytes"
 	"fmt"
 	"regexp"
 	"slices"
@@ -21,6 +22,7 @@ const (
 	mysqlVarchar   = `"type":"string"`
 	mysqlDouble    = `"type":"double"`
 	mysqlDate      = `"type":"int32","name":"io.debezium.time.Date"`
+	mysqlTime      = `"type":"int64","name":"io.debezium.time.MicroTime"`
 	mysqlDatetime  = `"type":"int64","name":"io.debezium.time.Timestamp"`
 	mysqlTimestamp = `"type":"string","name":"io.debezium.time.ZonedTimestamp"`
 )
@@ -150,4 +152,68 @@ func TestPrintedRetypesEndTheMisfitsOfMigrations_Long(t *testing.T) {
 	m.inLakes(map[string]string{"price": "5.00|7.00|19.99", "rate": "1.5000|2.5000|1.2345", "zip": "53111|10115|SW1A", "state": "1|0|2", "weight": "3.0|4.0|0.5",
 		"day": "2024-02-29 00:00:00|2024-02-29 00:00:00|2024-02-29 12:00:00", "seen": "2024-02-29 12:00:00|2024-03-01 08:00:00|2024-03-01 08:00:00",
 		"made": "2024-02-29 12:00:00|None|2024-02-29 12:00:00", "_extra": "None|None|None"})
+}
+
+// timesOfMySQL returns rows with a time of day, and with the longest time and a negative one.
+func timesOfMySQL() []harness.Record {
+	return []harness.Record{mysqlRow(mysqlID(1), mysqlField{"took", mysqlTime, "32400500000"}),
+		mysqlRow(mysqlID(2), mysqlField{"took", mysqlTime, "3020399000000"}), mysqlRow(mysqlID(3), mysqlField{"took", mysqlTime, "-5400000000"})}
+}
+
+func (m migrating) hasTimesOfMySQL() {
+	m.t.Helper()
+	m.loadCleanly()
+	m.inPostgres("concat_ws(' ', pg_typeof(took), took, _extra)", "interval 09:00:00.5|interval 838:59:59|interval -01:30:00")
+	m.inLakes(map[string]string{"took": "32400500000|3020399000000|-5400000000"})
+}
+
+func TestTimeOfMySQLGetsAnIntervalColumn_Long(t *testing.T) {
+	t.Parallel()
+	m := layMigrating(t, debeziumDecoding, nil)
+	m.Send(timesOfMySQL()...)
+	m.hasTimesOfMySQL()
+}
+
+func TestPrintedRetypeTurnsATimeColumnIntoAnInterval_Long(t *testing.T) {
+	t.Parallel()
+	m := layMigrating(t, debeziumDecoding, nil)
+	rows := timesOfMySQL()
+	rows[0].Value = bytes.Replace(rows[0].Value, []byte("connector.mysql"), []byte("connector.postgresql"), 1)
+	m.Send(rows[0])
+	m.loadCleanly()
+	m.inPostgres("pg_typeof(took)", "time without time zone")
+	m.Send(rows[1:]...)
+	if advice := m.followAdvice(m.twgd(3, "run --once --strict")); advice != "took interval" {
+		t.Errorf("the log advises %q", advice)
+	}
+	m.hasTimesOfMySQL()
+}
+
+func TestSpellingsOfAColumnShareItInReplicas_Long(t *testing.T) {
+	t.Parallel()
+	for name, options := range map[string]map[string]any{
+		"key of the record": nil,
+		"key of the value":  {"key": []string{"id"}, "key_from": "value"},
+		"appended rows":     {"keep": "all"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			m := layMigrating(t, debeziumDecoding, options)
+			m.Send(mysqlRow(mysqlID(1), mysqlField{"email", mysqlVarchar, `"a"`}, mysqlField{"City", mysqlVarchar, `"Bonn"`}))
+			m.loadCleanly()
+			renamed := func(id, email string) harness.Record {
+				return mysqlRow(mysqlField{"ID", mysqlInt, id}, mysqlField{"Email", mysqlVarchar, email}, mysqlField{"city", mysqlVarchar, `"Ulm"`})
+			}
+			m.Send(renamed("2", `"b"`))
+			emails, cities := "a|b", "Bonn|Ulm"
+			if options["keep"] == nil {
+				m.Send(renamed("1", `"c"`))
+				emails, cities = "c|b", "Ulm|Ulm"
+			}
+			m.loadCleanly()
+			m.inPostgres("email", emails)
+			m.inPostgres("city", cities)
+			m.inLakes(map[string]string{"email": emails, "City": cities, "Email__2": "", "ID__2": ""})
+		})
+	}
 }

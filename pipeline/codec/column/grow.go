@@ -133,9 +133,10 @@ func (g *grower) fields(have, writer []Field, path string, depth int) []Field {
 	return out
 }
 
-// alias records the new name of a renamed field, so that later schemas need not repeat the old one.
+// alias records the new name of a renamed field, so that later schemas need not repeat the old one. A closed shape
+// gains only other spellings of a column's name.
 func (g *grower) alias(column *Field, name string) {
-	if !g.rules.Closed && name != column.Name && !slices.Contains(column.Aliases, name) {
+	if (!g.rules.Closed || strings.EqualFold(name, column.Name)) && name != column.Name && !slices.Contains(column.Aliases, name) {
 		column.Aliases = append(slices.Clip(column.Aliases), name)
 		g.changed = true
 	}

@@ -67,7 +67,8 @@ func (e malformedError) Unwrap() error { return e.error }
 // maxSchemas bounds the cache of parsed schemas.
 const maxSchemas = 1000
 
-// decoder decodes each record by its own schema. The topic's stored columns decide only which declarations are in effect.
+// decoder decodes each record by its own schema. The topic's stored columns decide only which declarations are
+// in effect, and which spellings of a name share a column.
 type decoder struct {
 	rules         // of the current record's topic
 	stream  rules // as configured
@@ -114,6 +115,11 @@ func (d *decoder) useTopic(ctx context.Context, topic string) error {
 		if err != nil {
 			return err
 		}
+		spellings, err := v.OtherSpellings(ctx, topic)
+		if err != nil {
+			return err
+		}
+		d.aliases.add(spellings)
 		d.topics[topic] = r
 	}
 	d.rules = r
