@@ -44,15 +44,24 @@ func coercible(from, to column.Type) bool {
 		return false
 	case to.Kind == column.Text && !to.Numeric, from.Kind == column.Text && !from.Numeric:
 		return true
+	case to.Kind == column.Bool && (from.Kind == column.Int32 || from.Kind == column.Int64):
+		return true // MySQL's BOOLEAN is an integer, and Debezium sends it as either type
+	case from.Kind == column.Date && to.Kind == column.LocalTimestamp, from.Kind == column.LocalTimestamp && to.Kind == column.Date:
+		return true // a date is its midnight
 	}
-	return from.Kind == to.Kind || isNumber(from) && isNumber(to)
+	return from.Kind == to.Kind || isNumber(from) && isNumber(to) || isBit(from.Kind, to)
+}
+
+// isBit reports whether a column stores a boolean as the number 0 or 1.
+func isBit(from column.Kind, to column.Type) bool {
+	return from == column.Bool && isNumber(to) && !to.Numeric
 }
 
 func compileCoercion(w *schema, t column.Type, path string, declared *column.Conversion) op {
 	switch from := w.natural(); {
 	case w.kind == "string" && t.Kind == column.Text && !t.Numeric && declared == nil:
 		return op{code: opText, path: path, writer: w}
-	case declared != nil || coercible(from, t):
+	case declared != nil || coercible(from, t) || w.origin == zonedTimestamp && t.Kind == column.LocalTimestamp:
 		return op{code: opCoerce, path: path, writer: w, to: t.Kind, coercion: &coercion{from.Kind, declared}}
 	}
 	return op{code: opMisfit, path: path, writer: w}
@@ -95,8 +104,13 @@ func (d *decoder) store(o *op, c *column.Column, i int, text []byte) (cause stri
 		return ""
 	case from == column.Float64 && o.to == column.Float32 && declared == nil:
 		return narrow(c, d.float(from, i))
+	case from == column.Timestamp && o.to == column.LocalTimestamp && declared == nil:
+		text = bytes.Replace(text, []byte(`Z"`), []byte(`"`), 1) // any other offset would be lost, so it does not fit
 	case isFloat(from) && text[0] != '"' && isNumber(c.Type()):
 		d.digits = appendPositional(d.digits[:0], d.float(from, i), from)
+		text = d.digits
+	case isBit(from, c.Type()):
+		d.digits = append(d.digits[:0], '0'+d.b[i])
 		text = d.digits
 	}
 	if declared != nil {
@@ -124,7 +138,7 @@ func (d *decoder) storeBinary(o *op, c *column.Column, i int) (cause string) {
 func (d *decoder) storeExact(c *column.Column, text []byte) (cause string) {
 	bare := bytes.Trim(text, `"`)
 	switch t := c.Type(); {
-	case t.Kind == column.Bool && string(bare) != "true" && string(bare) != "false",
+	case t.Kind == column.Bool && string(bare) != "true" && string(bare) != "false" && string(text) != "0" && string(text) != "1",
 		isNumber(t) && (len(bytes.Trim(bare, "-.0123456789")) > 0 || !json.Valid(bare)):
 		return inexact
 	case isFloat(t.Kind):

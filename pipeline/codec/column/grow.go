@@ -133,9 +133,10 @@ func (g *grower) fields(have, writer []Field, path string, depth int) []Field {
 	return out
 }
 
-// alias records the new name of a renamed field, so that later schemas need not repeat the old one.
+// alias records the new name of a renamed field, so that later schemas need not repeat the old one. A closed shape
+// gains only other spellings of a column's name.
 func (g *grower) alias(column *Field, name string) {
-	if !g.rules.Closed && name != column.Name && !slices.Contains(column.Aliases, name) {
+	if (!g.rules.Closed || strings.EqualFold(name, column.Name)) && name != column.Name && !slices.Contains(column.Aliases, name) {
 		column.Aliases = append(slices.Clip(column.Aliases), name)
 		g.changed = true
 	}
@@ -210,7 +211,12 @@ func (g *grower) merge(have, writer Type, path string, depth int) Type {
 	case member >= 0:
 		have.Fields = g.fields(have.Fields, []Field{{Name: writer.Name, Type: writer}}, path+".", depth+1)
 	case writer.Fallback != nil && !have.Takes(writer) && !widens(have, writer):
-		return g.merge(have, *writer.Fallback, path, depth)
+		known := len(g.misfits)
+		have = g.merge(have, *writer.Fallback, path, depth)
+		if len(g.misfits) > known && g.misfits[known].Path == path {
+			g.misfits[known].Writer = writer // and not the type that encodes it
+		}
+		return have
 	case writer.Union && have.Kind == Struct:
 		return g.mergeUnion(have, writer.Fields, path, depth)
 	case have.Kind == writer.Kind && have.Kind >= Struct:
