@@ -2,10 +2,100 @@
 
 package mysql
 
-import "testing"
+import (
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
 
+	"github.com/stream-arrow/twgd/test/harness"
+)
+
+// remedy is what one message tells the user to do. Advice to accept a loss or a finding is no remedy.
+type remedy struct {
+	valueOption string // a line for decode.value
+	override    string // an element of the sink's overrides
+	sql         string // for the Postgres replica
+	command     string
+}
+
+var (
+	logValue = regexp.MustCompile(`="(?:[^"\\]|\\.)*"`)
+
+	printedOption   = regexp.MustCompile(`set decode\.value\.(\w+: \w+)`)
+	printedOverride = regexp.MustCompile("`overrides: \\[(.*?)\\]`")
+	printedSQL      = regexp.MustCompile("`(ALTER TABLE .*?)`")
+	printedApply    = regexp.MustCompile("`(twgd apply.*?)`")
+	printedRetype   = regexp.MustCompile(`command=(twgd columns retype .*)`)
+)
+
+// remediesIn returns the distinct remedies in twgd's output.
+func remediesIn(printed string) (remedies []remedy) {
+	for line := range strings.Lines(printed) {
+		message := logValue.ReplaceAllStringFunc(line, func(quoted string) string {
+			value, _ := strconv.Unquote(quoted[1:]) // the log quotes as Go does
+			return "=" + value + "\n"
+		})
+		find := func(pattern *regexp.Regexp) string {
+			if m := pattern.FindStringSubmatch(message); m != nil {
+				return m[1]
+			}
+			return ""
+		}
+		r := remedy{valueOption: find(printedOption), override: find(printedOverride), sql: find(printedSQL), command: find(printedRetype)}
+		if r.valueOption != "" || r.override != "" {
+			r.command = find(printedApply)
+		}
+		if r != (remedy{}) && !slices.Contains(remedies, r) {
+			remedies = append(remedies, r)
+		}
+	}
+	return remedies
+}
+
+// edit makes a remedy's changes to the configuration and to the Postgres tables.
+func (r *replica) edit(t *testing.T, m remedy) {
+	t.Helper()
+	config := r.config(t) // the first stream has the replicas
+	if m.valueOption != "" && !strings.Contains(config, m.valueOption) {
+		config = strings.Replace(config, "unwrap: debezium", "unwrap: debezium\n        "+m.valueOption, 1)
+	}
+	switch {
+	case m.override == "":
+	case strings.Contains(config, "overrides: ["):
+		config = strings.Replace(config, "overrides: [", "overrides: ["+m.override+", ", 1)
+	default:
+		config = strings.Replace(config, "keep: latest", "keep: latest, overrides: ["+m.override+"]", 1)
+	}
+	r.save(t, config)
+	if m.sql != "" {
+		harness.Exec(t, r.dsn, m.sql)
+	}
+}
+
+// loadAndRepair loads and audits, and follows the printed remedies until both pass with --strict.
 func (r *replica) loadAndRepair(t *testing.T) {
-	_, a := r.shell(t, "twgd run --once --strict")
-	_, b := r.shell(t, "twgd audit --values --strict")
-	t.Log(a, b)
+	t.Helper()
+	var followed []remedy
+	for {
+		runCode, printed := r.shell(t, "twgd run --once --strict")
+		auditCode, report := r.shell(t, "twgd audit --values --strict")
+		printed += report
+		remedies := slices.DeleteFunc(remediesIn(printed), func(m remedy) bool { return slices.Contains(followed, m) })
+		if len(remedies) == 0 {
+			if runCode != 0 || auditCode != 0 {
+				t.Fatalf("the run exits with code %d and the audit with %d, and there is no new remedy:\n%s", runCode, auditCode, printed)
+			}
+			return
+		}
+		for _, m := range remedies {
+			t.Logf("%s follows %+v", r.name, m)
+			r.edit(t, m)
+			if m.command != "" {
+				r.succeeds(t, m.command+" --yes")
+			}
+		}
+		followed = append(followed, remedies...)
+	}
 }

@@ -75,7 +75,8 @@ func MySQL(ctx context.Context) (_ *MySQLServer, err error) {
 		},
 		command: func() *exec.Cmd {
 			return exec.Command(mysqld, append(common, "--bind-address=127.0.0.1", "--port="+strconv.Itoa(s.Port),
-				"--socket="+filepath.Join(s.dir, "mysql.sock"), "--mysqlx=OFF", "--performance-schema=OFF", "--default-time-zone=+00:00",
+				"--socket="+filepath.Join(s.dir, "mysql.sock"), "--mysqlx=OFF", "--performance-schema=OFF",
+				"--character-set-server=utf8mb4", "--collation-server=utf8mb4_0900_ai_ci", "--default-time-zone=+00:00",
 				"--sync-binlog=0", "--innodb-flush-log-at-trx-commit=2")...)
 		}}
 	return s, s.process.start(ctx)
