@@ -3,7 +3,6 @@
 package mysql
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"hash/crc32"
@@ -71,7 +70,6 @@ func startConnector(t *testing.T, name, databases string, avro bool, more map[st
 	}
 	maps.Copy(c.settings, more)
 	c.put(t)
-	t.Cleanup(func() { harness.Must(t, worker.Delete(context.Background(), name)) })
 	c.catchUp(t)
 	return c
 }

@@ -22,17 +22,18 @@ var seed = flag.Uint64("seed", 0, "seed of the series of changes; 0 chooses one"
 // patience limits a wait for something that must happen.
 const patience = 3 * time.Minute
 
-// All tests share these servers, and run one at a time, because they kill the worker and reset the binlog. Call
-// [needServers] first.
+// All tests share these servers, and run one at a time, because one deletes the binlog. Call [needServers] first.
 var (
 	suite    *harness.Suite
 	server   *servers.MySQLServer
-	worker   *servers.ConnectWorker
 	registry *servers.RegistryServer
 	catalog  *servers.IcebergServer
 
 	closers []func() error
 )
+
+// worker belongs to the current test. A standalone worker can hang while it stops a connector, so tests kill it instead.
+var worker *servers.ConnectWorker
 
 func TestMain(m *testing.M) {
 	code := harness.Main(m, &suite)
@@ -54,10 +55,6 @@ var startServers = sync.OnceValue(func() (err error) {
 		return err
 	}
 	closers = append(closers, server.Close)
-	if worker, err = servers.ConnectMySQL(ctx, suite.Kafka.Brokers()); err != nil {
-		return err
-	}
-	closers = append(closers, worker.Close)
 	if registry, err = servers.Registry(ctx); err != nil {
 		return err
 	}
@@ -78,6 +75,10 @@ func needServers(t *testing.T) {
 	t.Helper()
 	suite.NeedsOurOwn(t, servers.EnvBrokers) // topics have fixed names
 	harness.Must(t, startServers())
+	var err error
+	worker, err = servers.ConnectMySQL(t.Context(), suite.Kafka.Brokers())
+	harness.Must(t, err)
+	t.Cleanup(func() { harness.Must(t, worker.Close()) })
 }
 
 // query runs statements in MySQL, and returns the rows of their results.

@@ -45,7 +45,7 @@ func remediesIn(printed string) (remedies []remedy) {
 		}
 		r := remedy{valueOption: find(printedOption), override: find(printedOverride), sql: find(printedSQL), command: find(printedRetype)}
 		if r.valueOption != "" || r.override != "" {
-			r.command = find(printedApply)
+			r.command = find(printedApply) + " --yes"
 		}
 		if r != (remedy{}) && !slices.Contains(remedies, r) {
 			remedies = append(remedies, r)
@@ -93,7 +93,7 @@ func (r *replica) loadAndRepair(t *testing.T) {
 			t.Logf("%s follows %+v", r.name, m)
 			r.edit(t, m)
 			if m.command != "" {
-				r.succeeds(t, m.command+" --yes")
+				r.succeeds(t, m.command)
 			}
 		}
 		followed = append(followed, remedies...)

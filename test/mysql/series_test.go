@@ -56,6 +56,11 @@ func (s *series) kill(t *testing.T) {
 	s.change(t)
 	harness.Must(t, worker.Kill())
 	s.change(t)
+	s.restart(t)
+}
+
+func (s *series) restart(t *testing.T) {
+	t.Helper()
 	harness.Must(t, worker.Start(t.Context()))
 	for _, c := range s.connectors {
 		c.put(t)
@@ -65,9 +70,7 @@ func (s *series) kill(t *testing.T) {
 // loseBinlog deletes the binlog of some changes before the connectors have read it, so that they take another snapshot.
 func (s *series) loseBinlog(t *testing.T) {
 	s.catchUp(t)
-	for _, c := range s.connectors {
-		harness.Must(t, worker.Stop(t.Context(), c.name))
-	}
+	harness.Must(t, worker.Kill())
 	s.change(t)
 	query(t, "USE %s; DELETE FROM shrunk WHERE id > (SELECT * FROM (SELECT MIN(id) FROM shrunk) AS first); FLUSH BINARY LOGS", s.database)
 	current := strings.Fields(query(t, "SHOW BINARY LOG STATUS")[0])[0]
@@ -75,9 +78,7 @@ func (s *series) loseBinlog(t *testing.T) {
 		logs := query(t, "PURGE BINARY LOGS TO '%s'; SHOW BINARY LOGS", current)
 		return fmt.Sprint(logs), len(logs) == 1
 	})
-	for _, c := range s.connectors {
-		harness.Must(t, worker.Resume(t.Context(), c.name))
-	}
+	s.restart(t)
 	s.catchUp(t)
 }
 
