@@ -69,6 +69,8 @@ type ValueConfig struct {
 
 	InferFromTables bool `yaml:"infer_from_tables" reach:"new_rows" default:"false" doc:"Give an inferred column the type that it already has in the table of a Postgres, Iceberg, Delta or Zerobus sink, or of a Parquet sink with glue.use_types. A time in a schema also follows the table: it stays a number if its column is an integer. It does not apply to keys."`
 
+	ExtendedJSON bool `yaml:"extended_json" reach:"planned" since:"0.7.0" default:"false" example:"#true" doc:"Read the numbers, dates and ObjectIds of MongoDB's Extended JSON as numbers, timestamps and text. Otherwise they stay objects."`
+
 	XML XMLConfig `yaml:"xml" reach:"planned" doc:"Settings for format: xml."`
 
 	Unwrap           string `yaml:"unwrap" reach:"planned" default:"" enum:"|connect|debezium" doc:"Envelope to remove. connect: the schema and payload of Kafka Connect's JSON. debezium: also a change event, whose row becomes the columns. With either, others defaults to infer."`
@@ -143,6 +145,7 @@ func (v *ValueConfig) complete(d *config.File, path string, registries []Registr
 	v.checkProtobuf(d, path)
 	v.completeUnwrap(d, path)
 	v.checkXML(d, path)
+	v.checkExtendedJSON(d, path)
 	v.declare(d, path+".columns")
 	v.completeOptions(d, path+".column_options")
 	v.completeLenient(d, path)
@@ -280,6 +283,7 @@ func (c *Config) Values(raw objstore.Bucket, stream string) *Values {
 	out.InferDoubles = v.InferNumbers == "double" || out.alwaysDouble
 	out.InferTimes = v.InferTimes == "timestamp" && !v.key
 	out.InferFromTables, out.Lenient = v.InferFromTables, v.Lenient
+	out.ExtendedJSON = v.ExtendedJSON
 	out.Frame = v.frame()
 	out.Connector = avro.Connector(v.Connector)
 	out.TruncateNanos = v.Nanoseconds == "truncate" || out.Connector == avro.DebeziumJDBCSink

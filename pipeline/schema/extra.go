@@ -63,6 +63,7 @@ func (d *BatchDecoder) infer(t *topic, b *sinks.Batch) {
 	default:
 		d.lacks.fields = slices.DeleteFunc(json.Format{ByValue: true, Doubles: d.InferDoubles, Times: d.InferTimes, AllIDs: d.keys}.Infer(values), isTaken)
 	}
+	d.preferWrapped(d.lacks.fields, values)
 	for i := 0; d.inferJSON && i < len(d.lacks.fields); i++ {
 		d.lacks.fields[i].Type = column.Type{Kind: column.JSON}
 	}

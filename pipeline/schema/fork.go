@@ -7,6 +7,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec"
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
 )
 
 // catalog is what a decoder shares with its forks. Prepare changes a topic while none of them uses that topic.
@@ -42,6 +43,7 @@ func (c *catalog) topicOf(p record.Partition) *topic {
 
 func newBatchDecoder(v *Values, c *catalog, patient bool) *BatchDecoder {
 	d := &BatchDecoder{Values: v, catalog: c, patient: patient, compiled: map[*topic]compiledPrograms{}}
+	d.wrapped = map[string]column.Kind{}
 	d.lacks.refs, d.additions = map[Ref]int{}, newAdditions(v, c.ofKeys, patient)
 	return d
 }

@@ -65,7 +65,7 @@ func (d *BatchDecoder) compile(t *topic, ref Ref, s Schema) (codec.Program, erro
 		strict := slices.DeleteFunc(slices.Clone(t.shape.Fields), v.mayMisfit)
 		switch f := format.(type) {
 		case json.Format:
-			f.Columns = strict
+			f.Columns, f.Wrapped = strict, d.wrapped
 			format = f
 		case xml.Format:
 			f.JSON.Columns = strict

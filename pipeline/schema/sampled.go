@@ -125,7 +125,7 @@ func (v *Values) codes(s Schema, sampled []column.Field) map[string]func([]byte)
 
 // jsonFormat returns the format of JSON objects. sampled is nil unless their source has sampled them, and s is then their schema.
 func (v *Values) jsonFormat(s Schema, sampled []column.Field) json.Format {
-	return json.Format{Columns: v.Columns, Others: max(v.Others, json.Extra), Conversions: v.Conversions, ByValue: true, Lenient: v.Lenient,
+	return json.Format{Columns: v.Columns, Others: max(v.Others, json.Extra), Conversions: v.Conversions, ByValue: true, Lenient: v.Lenient, Extended: v.ExtendedJSON,
 		Doubles: v.InferDoubles, Times: v.CutsTimes(), Loose: v.looseNames(sampled), NullMarkers: infer.NullMarkers(), Codes: v.codes(s, sampled)}
 }
 

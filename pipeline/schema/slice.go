@@ -25,6 +25,7 @@ const measureEvery = 32
 func (d *BatchDecoder) decodeValues(b *sinks.Batch, bounds Bounds) (values *column.Batch, refused []Refused, ok bool) {
 	t := d.topic(b.Partition)
 	clear(d.lacks.refs)
+	clear(d.wrapped)
 	d.lacks.fields = nil
 	if d.outdated(t) {
 		return nil, nil, false

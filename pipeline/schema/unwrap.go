@@ -284,7 +284,7 @@ func (d *BatchDecoder) inferable(t *topic, r *record.Record, row int) (Ref, []by
 	switch {
 	case t.programs[ref] == nil || !t.programs[ref].schemaless:
 		return ref, nil
-	case d.Lenient || d.Unwrap.FindsUnchanged() || d.Unwrap.rewrites() || t.programs[ref].schema.Encoding != JSON:
+	case d.Lenient || d.ExtendedJSON || d.Unwrap.FindsUnchanged() || d.Unwrap.rewrites() || t.programs[ref].schema.Encoding != JSON:
 		return ref, d.batch.Column(t.shape.Index(column.Extra)).Value(row).Bytes()
 	}
 	return ref, value

@@ -44,6 +44,8 @@ type Values struct {
 
 	Lenient bool // as in json.Format; structs also gain members
 
+	ExtendedJSON bool // as Extended in json.Format
+
 	// InferFromTables gives inferred columns and the times of a schema the types that they have in Tables, or else in
 	// DerivedTables, which know only the columns that their queries copy. Both may be nil.
 	InferFromTables bool
@@ -86,6 +88,8 @@ type BatchDecoder struct {
 	compiled map[*topic]compiledPrograms // not shared, because a program has buffers
 	batch    *column.Batch               // used again while the columns stay the same
 	longest  int                         // the longest value that the compiled programs have seen
+
+	wrapped map[string]column.Kind // json.Format.Wrapped, for the last Decode
 
 	lacks struct { // what the last Decode needed
 		topic  record.Partition

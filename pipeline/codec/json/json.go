@@ -49,6 +49,10 @@ type Format struct {
 	// Codes has, for top-level columns of numbers, a function that recognizes strings such as 01234, which
 	// the column cannot hold without losing a character.
 	Codes map[string]func(text []byte) bool
+	// Extended reads the numbers, dates and ObjectIds of MongoDB's Extended JSON as plain numbers and strings.
+	Extended bool
+	// Wrapped, if not nil, receives the kinds that Extended JSON names for top-level members without a column.
+	Wrapped map[string]column.Kind
 }
 
 // Others is what becomes of members that have no column.
@@ -161,9 +165,13 @@ func (f Format) Compile(_ codec.Schema, shape *column.Shape) (codec.Program, err
 	for name, m := range root.names {
 		f.adapt(name, m)
 	}
-	return &program{
+	p := &program{
 		decoder: decoder{ignore: f.Others == Ignore, byValue: f.ByValue, lenient: f.Lenient, markers: f.NullMarkers, rest: rest{kept: map[uint64]int{}, seed: maphash.MakeSeed()}},
 		shape:   shape,
 		object:  root,
-	}, nil
+	}
+	if f.Extended {
+		return &extendedProgram{row: p, shape: shape, wrapped: f.Wrapped}, nil
+	}
+	return p, nil
 }

@@ -174,6 +174,7 @@ func (s *Reader) formatOf(f column.Field) json.Format {
 	format := json.Format{Columns: []column.Field{f}, Others: json.Extra}
 	codes := map[string]func([]byte) bool{f.Name: infer.Spelling{}.Codes(f.Name)}
 	values := s.Config.Decode.Values(s.Bucket, s.Config.Name)
+	format.Extended = values.ExtendedJSON
 	if !slices.ContainsFunc(values.Columns, func(c column.Field) bool { return c.Name == f.Name && c.Type.Kind == f.Type.Kind }) {
 		format.Codes = codes
 		return format

@@ -235,6 +235,9 @@ func (d *decoder) jsonFields(payload []byte, doubles bool) ([]field, error) {
 	if err != nil {
 		return nil, malformedError{err}
 	}
+	if d.config.ExtendedJSON {
+		unwrapExtended(&v)
+	}
 	out := d.memory.fields(len(v.Items))
 	for i := range v.Items {
 		item := &v.Items[i]

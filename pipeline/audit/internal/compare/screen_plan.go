@@ -145,7 +145,7 @@ func (c *Comparer) newPlan(ctx context.Context, topic string, l *rowdigest.Layou
 	p.avro = map[*avrovalue.Schema]*avroPlan{}
 	config := p.rules.config
 	u := config.Unwrap
-	p.plain = config.Key == nil && !u.Connect && !u.Scalars && !u.Debezium && !u.Snapshots && !u.FindsUnchanged() && !u.NullDefaults
+	p.plain = config.Key == nil && !u.Connect && !u.Scalars && !u.Debezium && !u.Snapshots && !u.FindsUnchanged() && !u.NullDefaults && !config.ExtendedJSON
 	return p
 }
 
