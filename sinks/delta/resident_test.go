@@ -74,3 +74,23 @@ func TestTheHistoriesOfManyTablesShareAMemoryLimit_Slow(t *testing.T) {
 		}
 	})
 }
+
+func TestTheStateOfAnIdleTableIsPackedAndContinues(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newReplica(t)
+		distantTables(l, 1<<20)
+		s, first := l.sink(), ofTopics(2, 0)
+		l.write(s, first...)
+		time.Sleep(time.Hour)
+		l.write(s, ofTopics(1, 1)...)
+		s.shared.Upkeep.Wait()
+		busy, idle := s.tableOf(first[0].Partition.Topic), s.tableOf(first[1].Partition.Topic)
+		if idle.log.State != nil || busy.log.State == nil {
+			t.Errorf("the idle table takes %d bytes, and the busy one %d", idle.log.Memory(), busy.log.Memory())
+		}
+		l.write(s, ofTopics(2, 1)[1])
+		if files := must(idle.snapshot(t.Context())).state.Files; len(files) != 2 {
+			t.Errorf("after its second commit, the idle table has %d files", len(files))
+		}
+	})
+}

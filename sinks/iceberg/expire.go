@@ -126,7 +126,7 @@ func (t *table) expire(ctx context.Context, choose func(*view) ([]int64, error))
 // unreferenced returns the files that are no longer needed without these snapshots.
 func (v *view) unreferenced(ctx context.Context, ids []int64) ([]string, error) {
 	only, err := v.tree.OnlyIn(ctx, v.meta, ids)
-	v.tree.Cache.Forget(only.Metadata)
+	v.tree.Cache.Forget(v.tree.Store, only.Metadata)
 	files := only.Metadata
 	for _, e := range only.Files {
 		files = append(files, e.Location)

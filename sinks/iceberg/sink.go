@@ -76,6 +76,7 @@ func newSink(c Config, d sinks.Deps) (s *Sink, err error) {
 	s.buckets = storage.New(storage.Options{SpoolDir: d.SpoolDir})
 	s.catalog.CreateBelow(c.Location)
 	s.unborn = s.columnsOf(nil)
+	s.manifests.Idle = lakehouse.IdleAfter(c.RollAge())
 	s.share()
 	return s, nil
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/stream-arrow/twgd/internal/process/guard"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -57,6 +58,10 @@ func New[T Table](format string, deps *sinks.Deps, o tablesink.Options, tableOf 
 	}
 	return s, Front{shared: s}
 }
+
+// IdleAfter returns how long a table must be without new rows until its sink frees what it keeps for the next commit.
+// The table of a deleted topic stays idle forever.
+func IdleAfter(rollAge time.Duration) time.Duration { return max(time.Minute, 5*rollAge) }
 
 func keyOptions(t tablesink.Table) *keyed.Options { return &t.(Table).Options().Latest }
 

@@ -15,7 +15,6 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/apache/iceberg-go"
 
@@ -82,47 +81,6 @@ func keyOf(m iceberg.ManifestFile) manifestKey {
 	return manifestKey{m.FilePath(), -1}
 }
 
-// Cache keeps decoded manifests and manifest lists, which never change. Tables may share it. The zero
-// value is empty.
-type Cache struct {
-	mu      sync.Mutex
-	size    int
-	lists   map[string][]iceberg.ManifestFile
-	entries map[manifestKey][]Entry
-}
-
-// cacheLimit is the number of list items and entries, of about 400 bytes each, at which a Cache is emptied.
-const cacheLimit = 30_000
-
-func (c *Cache) put(n int, add func()) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.size += n + 1; c.lists == nil || c.size > cacheLimit {
-		c.size, c.lists, c.entries = n, map[string][]iceberg.ManifestFile{}, map[manifestKey][]Entry{}
-	}
-	add()
-}
-
-// Forget drops manifests and manifest lists that are about to be deleted, so that they do not displace others.
-func (c *Cache) Forget(locations []string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	gone := map[string]bool{}
-	for _, location := range locations {
-		gone[location] = true
-		if list, cached := c.lists[location]; cached {
-			c.size -= len(list) + 1
-			delete(c.lists, location)
-		}
-	}
-	for key, entries := range c.entries {
-		if gone[key.location] {
-			c.size -= len(entries) + 1
-			delete(c.entries, key)
-		}
-	}
-}
-
 // Tree accesses the manifests of one table. It is safe for concurrent use. Callers must not modify
 // the slices that it returns.
 type Tree struct {
@@ -139,9 +97,7 @@ func (t Tree) Manifests(ctx context.Context, s *catalog.Snapshot) ([]iceberg.Man
 	if s == nil {
 		return nil, nil
 	}
-	t.Cache.mu.Lock()
-	list, ok := t.Cache.lists[s.ManifestList]
-	t.Cache.mu.Unlock()
+	list, ok := t.Cache.list(t.Store, s.ManifestList)
 	if ok {
 		return list, nil
 	}
@@ -155,7 +111,7 @@ func (t Tree) Manifests(ctx context.Context, s *catalog.Snapshot) ([]iceberg.Man
 	for i := 0; t.Unnumbered && i < len(list); i++ {
 		list[i] = withoutRowIDs(list[i])
 	}
-	t.Cache.put(len(list), func() { t.Cache.lists[s.ManifestList] = list })
+	t.Cache.putList(t.Store, s.ManifestList, list)
 	return list, nil
 }
 
@@ -206,9 +162,7 @@ func walk(m iceberg.ManifestFile, data []byte, visit func(iceberg.ManifestEntry)
 
 // Entries returns the live files of a manifest.
 func (t Tree) Entries(ctx context.Context, m iceberg.ManifestFile) ([]Entry, error) {
-	t.Cache.mu.Lock()
-	entries, ok := t.Cache.entries[keyOf(m)]
-	t.Cache.mu.Unlock()
+	entries, ok := t.Cache.manifest(t.Store, keyOf(m))
 	if ok {
 		return entries, nil
 	}
@@ -224,7 +178,7 @@ func (t Tree) Entries(ctx context.Context, m iceberg.ManifestFile) ([]Entry, err
 	if err != nil {
 		return nil, err
 	}
-	t.Cache.put(len(entries), func() { t.Cache.entries[keyOf(m)] = entries })
+	t.Cache.putManifest(t.Store, keyOf(m), entries)
 	return entries, nil
 }
 

@@ -1,19 +1,23 @@
 package txlog
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"os"
+
+	"github.com/klauspost/compress/s2"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/process/scratch"
 )
 
-// parked is a State whose files and recent tombstones are in a temporary file.
+// parked is a State whose files and recent tombstones are in a temporary file, or compressed in memory.
 type parked struct {
-	head State // without Files and the recent tombstones
-	file *os.File
-	size int
+	head   State    // without Files and the recent tombstones
+	file   *os.File // nil if they are in packed
+	size   int      // of file
+	packed []byte
 }
 
 // These estimate the memory of an action in a State: without its statistics, and with them.
@@ -44,11 +48,32 @@ func (l *Log) Park(dir string) error {
 	if _, err := file.Write(data); err != nil {
 		return errors.Join(scratch.Explain(dir, err), file.Close())
 	}
-	l.parked = &parked{head: *l.State, file: file, size: len(data)}
-	l.parked.head.Files = nil
-	l.parked.head.removed.recent = nil
-	l.State = nil
+	l.park(parked{file: file, size: len(data)})
 	return nil
+}
+
+// Pack is like Park, but compresses the state in memory, so that a small one needs no open file.
+func (l *Log) Pack() {
+	if l.State != nil {
+		l.park(parked{packed: bytes.Clone(s2.EncodeBetter(nil, appendFiles(nil, l.State)))}) // the clone has no spare capacity
+	}
+}
+
+func (l *Log) park(p parked) {
+	p.head = *l.State
+	p.head.Files = nil
+	p.head.removed.recent = nil
+	l.parked = &p
+	l.State = nil
+}
+
+func (p *parked) read() ([]byte, error) {
+	if p.file == nil {
+		return s2.Decode(nil, p.packed)
+	}
+	data := make([]byte, p.size)
+	_, err := p.file.ReadAt(data, 0)
+	return data, err
 }
 
 // Unpark restores a parked state. If its file cannot be read, State stays nil, and the next Update reads the log again.
@@ -58,8 +83,8 @@ func (l *Log) Unpark() {
 		return
 	}
 	defer l.Close()
-	data := make([]byte, p.size)
-	if _, err := p.file.ReadAt(data, 0); err == nil && readFiles(data, &p.head) == nil {
+	data, err := p.read()
+	if err == nil && readFiles(data, &p.head) == nil {
 		l.State = &p.head
 	}
 }
@@ -83,8 +108,8 @@ func (l *Log) ParkedIsCurrent(ctx context.Context) (bool, error) {
 
 // Close discards a parked state.
 func (l *Log) Close() {
-	if l.parked != nil {
+	if l.parked != nil && l.parked.file != nil {
 		_ = l.parked.file.Close() // nothing reads it again
-		l.parked = nil
 	}
+	l.parked = nil
 }

@@ -54,6 +54,18 @@ func TestAParkedStateIsRestoredWithAllFields(t *testing.T) {
 	}
 }
 
+func TestAPackedStateIsRestoredWithAllFields(t *testing.T) {
+	l := Log{State: stateWithAllFields()}
+	l.Pack()
+	if l.State != nil || l.parked.file != nil {
+		t.Fatalf("after Pack, the state is %+v, and the file %v", l.State, l.parked.file)
+	}
+	l.Unpark()
+	if !reflect.DeepEqual(l.State, stateWithAllFields()) {
+		t.Errorf("the state is %+v", l.State)
+	}
+}
+
 func TestAnUnreadableParkedStateIsNotUsed(t *testing.T) {
 	l := Log{State: stateWithAllFields()}
 	if err := l.Park(t.TempDir()); err != nil {
