@@ -232,7 +232,7 @@ func (s *Config) checkLatest(d *config.File, path string) {
 			d.Problem(fmt.Sprintf("%s.sinks[%d].%s.columns", path, i, k.Kind), config.Problem{Text: "source needs a postgres source; remove this key"})
 		}
 		s.checkOverrides(d, fmt.Sprintf("%s.sinks[%d].%s", path, i, k.Kind), &k)
-		if len(sinks.DeletesBy(k.Options)) > 0 && s.Decode.Value.Unwrap != "debezium" && !snapshots && !s.mayFilter(&k) {
+		if ability.DeletesByValue(k.Options) && s.Decode.Value.Unwrap != "debezium" && !snapshots && !s.mayFilter(&k) {
 			d.Problem(fmt.Sprintf("%s.sinks[%d].%s.key_from", path, i, k.Kind), config.Problem{
 				Text: "value needs deletes: ignore, because a tombstone has no value; to delete rows, set unwrap: debezium, or take a table whose query filters out the deletes"})
 		}

@@ -13,11 +13,16 @@ import (
 
 // checkOverrides refuses the overrides that a sink's derived table cannot follow. path is that of the sink's options.
 func (s *Config) checkOverrides(d *config.File, path string, c *SinkConfig) {
-	if s.TableOf(c) == "" || len(sinks.DeletesBy(c.Options)) == 0 {
+	if s.TableOf(c) == "" {
 		return
 	}
-	for i, rule := range ability.OverridesOf(c.Options).Rules {
-		if rule.Key != nil {
+	options := ability.OverridesOf(c.Options)
+	for i, rule := range options.Rules {
+		switch {
+		case rule.ApplyTo(options.Sink).FromValue != options.Sink.FromValue:
+			d.Problem(fmt.Sprintf("%s.overrides[%d].key_from", path, i), config.Problem{
+				Text: "a derived table finds the keys of all topics in the same part of their records; give these topics a stream of their own"})
+		case rule.Key != nil && len(sinks.DeletesBy(c.Options)) > 0:
 			d.Problem(fmt.Sprintf("%s.overrides[%d].key", path, i), config.Problem{
 				Text: "with key_from: value, a derived table finds the keys of deletes in the same columns for all topics; " +
 					"give these topics a stream of their own, or use the record's key"})

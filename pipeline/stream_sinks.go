@@ -118,6 +118,11 @@ func (s *Stream) openLane(ctx context.Context, o *openStream, c *SinkConfig) err
 			return s.recordDropped(ctx, o, c, p, known)
 		}
 	}
+	if slices.Contains(s.cfg.replicasWithDeletes(), c.Name) {
+		options.SnapshotBegins = func(ctx context.Context, p record.Partition, offset int64) error {
+			return o.findings.ReportSnapshot(ctx, c.Name, p, offset)
+		}
+	}
 	if traits.Ordered {
 		i := len(o.lanes)
 		options.Lent = func(ctx context.Context, p record.Partition) bool {
@@ -186,8 +191,13 @@ func (s *Config) valuesFor(raw objstore.Bucket, c *SinkConfig) *schema.Values {
 	switch {
 	case !sinks.KeepsLatest(c.Options):
 		return v
-	case len(sinks.DeletesBy(c.Options)) > 0 && ability.OverridesOf(c.Options).ReplacesKeys(): // checkOverrides rules out a query
-		return v.ForReplicaByTopic(func(topic string) []string { return ability.KeyingFor(c.Options, topic).Columns })
+	case ability.DeletesByValue(c.Options) && ability.OverridesOf(c.Options).ReplacesKeys(): // checkOverrides rules out a query
+		return v.ForReplicaByTopic(func(topic string) []string {
+			if k := ability.KeyingFor(c.Options, topic); k.FromValue {
+				return k.Columns
+			}
+			return nil
+		})
 	}
 	return v.ForReplica(s.deletesBy(c))
 }

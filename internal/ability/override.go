@@ -1,6 +1,8 @@
 package ability
 
 import (
+	"slices"
+
 	"github.com/stream-arrow/twgd/internal/table/override"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -23,7 +25,7 @@ func OverridesOf(c sinks.Config) override.Options {
 func KeyingFor(c sinks.Config, topic string) sinks.Keying {
 	k, _ := sinks.KeyingOf(c)
 	if o := OverridesOf(c); o.ReplacesKeys() {
-		k.Columns = o.For(topic).Key
+		k = withKey(k, o.For(topic))
 	}
 	return k
 }
@@ -32,11 +34,22 @@ func KeyingFor(c sinks.Config, topic string) sinks.Keying {
 func Keyings(c sinks.Config) []sinks.Keying {
 	k, _ := sinks.KeyingOf(c)
 	all := []sinks.Keying{k}
-	for _, rule := range OverridesOf(c).Rules {
+	o := OverridesOf(c)
+	for _, rule := range o.Rules {
 		if rule.Key != nil {
-			k.Columns = *rule.Key
-			all = append(all, k)
+			all = append(all, withKey(k, rule.ApplyTo(o.Sink)))
 		}
 	}
 	return all
+}
+
+func withKey(k sinks.Keying, t override.Table) sinks.Keying {
+	k.Columns = t.Key
+	k.FromValue = t.FromValue
+	return k
+}
+
+// DeletesByValue reports whether any table of a sink finds the keys of deletes in the fields of values.
+func DeletesByValue(c sinks.Config) bool {
+	return len(sinks.DeletesBy(c)) > 0 || slices.ContainsFunc(Keyings(c), func(k sinks.Keying) bool { return k.FromValue && !k.IgnoreDeletes })
 }

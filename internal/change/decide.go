@@ -181,10 +181,20 @@ func (f *Facts) rewrite(k *Sink, e Edit, o *Options) Step {
 	return s
 }
 
+// beginsToFollowSnapshots reports whether a replica has rows that were written without decode.value.snapshots: replace.
+func (k *Sink) beginsToFollowSnapshots() bool {
+	const path = "decode.value.snapshots"
+	applies := k.Settings["keep"] == "latest" && k.Settings["deletes"] != "ignore" && k.Settings[path] == "replace"
+	return applies && slices.ContainsFunc(k.Written, func(old Settings) bool { return old[path] == "" })
+}
+
 // describeEffects adds what the edit of a step does to the rows.
 func (k *Sink) describeEffects(s *Step) {
 	k.Effect.addTo(s)
 	s.Effects = append(s.Effects, k.Added...)
+	if k.beginsToFollowSnapshots() {
+		s.Loss = appendNew(s.Loss, "the rows that a later snapshot of the source lacks are removed")
+	}
 	k.Masking.addTo(s)
 	k.Left.addTo(s)
 	if k.Older && s.Edit.Converts && len(s.Edit.Filled) > 0 && len(k.Obstacles) == 0 {

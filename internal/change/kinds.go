@@ -54,6 +54,8 @@ const (
 	Unlogged         = "audit_failed" // stands for a verdict whose findings are not in the log
 	Gap              = "gap"          // stands for a marker of lost records
 	TombstonesMissed = "tombstones_missed"
+	SnapshotRepeated = "snapshot_repeated"
+	TablesEmptied    = "tables_emptied"
 )
 
 // Unrepaired is the kind with which an audit repeats a finding of the log.
@@ -84,6 +86,8 @@ var Kinds = map[string]Kind{
 
 	Gap:              {Class: Loss, Remedy: ByResend, Symptom: "records are lost"},
 	TombstonesMissed: {Class: Doubt, Remedy: ByResend, Symptom: "deletes may have been missed", OfSource: true},
+	SnapshotRepeated: {Class: Doubt, Remedy: ByAudit, Symptom: "the source has sent another snapshot, which may lack older rows"},
+	TablesEmptied:    {Class: Loss, Remedy: ByResend, Symptom: "a truncate or a snapshot of one source table has removed the rows of others"},
 }
 
 // IsLogged reports whether the log stores an audit's findings of a kind.

@@ -1,6 +1,7 @@
 package change
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -16,6 +17,7 @@ const (
 	overridesKey   = "overrides"
 	partitionByKey = "partition_by"
 	keyKey         = "key"
+	keyFromKey     = "key_from"
 )
 
 // editsSomeTables reports whether the edit of a setting concerns only the tables whose own options it changes.
@@ -24,10 +26,13 @@ func (k *Sink) editsSomeTables(path string, old Settings) bool {
 	return hasOverrides && (path == overridesKey || path == partitionByKey || path == keyKey)
 }
 
-// ofTable returns the settings partition_by and key as they apply to the table of a renamed topic.
+// ofTable returns the settings partition_by, key and key_from as they apply to the table of a renamed topic.
 func (s Settings) ofTable(rules override.Rules, name string) Settings {
 	table := Settings{partitionByKey: s[partitionByKey], keyKey: s[keyKey]}
 	rule := rules.For(name)
+	if rule.KeyFrom != cmp.Or(s[keyFromKey], "key") { // an edit of the sink's own key_from concerns all tables
+		table[keyFromKey] = rule.KeyFrom
+	}
 	for path, list := range map[string]*[]string{partitionByKey: rule.PartitionBy, keyKey: rule.Key} {
 		switch {
 		case list == nil:
@@ -83,13 +88,13 @@ func (f *Facts) compareTables(edits *tableEdits, old Settings, k *Sink) {
 		name := k.Rename.Apply(topic)
 		before := old.ofTable(oldRules, name)
 		after := k.Settings.ofTable(rules, name)
-		for _, path := range []string{keyKey, partitionByKey} {
+		for _, path := range []string{keyKey, keyFromKey, partitionByKey} {
 			if before[path] == after[path] && unreadable == nil {
 				continue
 			}
 			edits.reasons = appendNew(edits.reasons, describe(path, before[path], after[path]))
 			edits.topics = append(edits.topics, topic)
-			if path == keyKey && k.Settings["keep"] == "latest" {
+			if path != partitionByKey && k.Settings["keep"] == "latest" {
 				edits.rekeyed = append(edits.rekeyed, topic)
 			}
 		}

@@ -18,6 +18,7 @@ func TestEditOfOverridesSelectsAndRekeysOnlyTheChangedTopics(t *testing.T) {
 	}{
 		"a partitioning":        {edit: Settings{"overrides": `[{"match":"a","key":["sku"]},{"match":"b","partition_by":[]}]`}, topics: []string{"b"}, narrow: true},
 		"an emptied key":        {edit: Settings{"overrides": `[{"match":"a","key":[]},{"match":"b","partition_by":[]}]`}, topics: []string{"a", "b"}, rekeyed: []string{"a"}, rekeys: true, narrow: true},
+		"a table's key_from":    {edit: Settings{"overrides": `[{"match":"a","key":["sku"],"key_from":"value"},{"match":"b","partition_by":["day"]}]`}, topics: []string{"a"}, rekeyed: []string{"a"}, rekeys: true, narrow: true},
 		"another order":         {edit: Settings{"overrides": `[{"match":"b","partition_by":["day"]},{"match":"a","key":["sku"]}]`}, narrow: true},
 		"the key of the sink":   {edit: Settings{"key": "[email]"}, topics: []string{"b", "c"}, rekeyed: []string{"b", "c"}, rekeys: true, narrow: true},
 		"also key_from":         {edit: Settings{"key": "[email]", "key_from": "value"}, topics: []string{"b", "c"}, rekeys: true},

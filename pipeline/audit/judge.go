@@ -54,6 +54,7 @@ type Report struct {
 
 	outcomes  map[sinkPartition]outcome
 	undeleted []*undeletedRows
+	snapshots map[sinkTopic]*snapshotFacts
 }
 
 // Finding is a problem. With any finding, not everything is accounted for.

@@ -36,9 +36,10 @@ type latestTable struct {
 	snapshot sinks.Snapshot
 	keying   sinks.Keying
 	keys     *fold.Keys
-	winners  *fold.Cursor           // at the row that is being compared
-	ahead    *fold.Cursor           // for suppliers
-	orphaned map[string]orphanedRow // by key
+	winners  *fold.Cursor                       // at the row that is being compared
+	ahead    *fold.Cursor                       // for suppliers
+	orphaned map[string]orphanedRow             // by key
+	sources  map[string]map[string]*sourceTable // by topic and compare.Origin.Table
 
 	lacksRows bool // a missing row has been reported
 }
@@ -55,6 +56,9 @@ type latestPartition struct {
 	rowless extsort.Sorter // latest records for which the snapshot has no row
 
 	suppliers *suppliers
+
+	previous   fold.Position // the last record that noteOrigin has got
+	inSnapshot bool          // it is in a snapshot, and not its last record
 }
 
 // replicaTeam returns the comparers for the records of sink i, which is a replica.
@@ -123,6 +127,7 @@ func (t *latestTable) compareTopic(ctx context.Context, topic string) error {
 	}
 	t.keys = fold.New(partitions)
 	defer t.keys.Close()
+	t.sources = map[string]map[string]*sourceTable{}
 	return source.Snapshot(ctx, func(s sinks.Snapshot) error {
 		t.snapshot, t.keying = s, s.Keying()
 		if d := t.Decode; !t.keying.AllowMerges && (d == nil || d.Key == nil || !d.Key.TruncateNanos) {
@@ -142,6 +147,9 @@ func (t *latestTable) compareTopic(ctx context.Context, topic string) error {
 			return err
 		}
 		err = t.compareRows(ctx)
+		if err == nil {
+			err = t.checkSnapshots(ctx)
+		}
 		return cmp.Or(t.checkDefinitions(ctx), err)
 	})
 }
@@ -308,13 +316,17 @@ func (p *latestPartition) foldBatch(ctx context.Context, b *record.Batch, reject
 func (p *latestPartition) foldRecord(r *record.Record, id compare.Identity, err error, rejected bool) error {
 	t := p.table
 	at := fold.Position{Partition: &p.Partition, Offset: r.Offset, Timestamp: r.Timestamp, Deleted: id.Deleted}
+	if err == nil {
+		p.noteOrigin(id, at)
+	}
 	switch {
 	case id.Op == "t":
 		at.Offset, _ = tablecopy.KeepsFrom(p.Partition, r)
 		if id.Sweeps && t.Decode.Unwrap.Truncates {
 			t.keys.Sweep(at)
 		} else if !t.keying.IgnoreDeletes && !t.Decode.Unwrap.IgnoresTruncates {
-			t.keys.Truncate(at, t.Decode.Unwrap.Truncates)
+			ofMergedTopic := rejected && !t.Decode.Unwrap.ForcesTruncates && !p.deletedSince(r, id)
+			t.keys.Truncate(at, t.Decode.Unwrap.Truncates && !ofMergedTopic)
 		}
 		return nil
 	case compare.IsUndecodable(err) && !rejected:

@@ -98,6 +98,7 @@ func (j *judge) values(p record.Partition, sink string, v *valueFacts) *Compared
 	if v.keysUnknown != nil {
 		j.unchecked(findingAt(p, "values", sink), "sink %s: offsets %v of %v were not searched for missing rows, because %s; run `twgd audit --values`", sink, v.window, p, reason(v.keysUnknown))
 	}
+	j.snapshots(sink, p.Topic, v.snapshots)
 	sum := j.report.Values
 	if sum == nil {
 		return nil
@@ -147,7 +148,7 @@ func (j *judge) tally(p record.Partition, sink string, v *valueFacts, t *compare
 	case o == compare.Stale:
 		differs("rows_stale", "the latest record of its key was rejected, so the table lacks that change")
 	case o == compare.Untruncated:
-		differs("rows_stale", "the source table was truncated, but the sink has kept its earlier rows; set decode.value.truncates: apply")
+		differs("rows_stale", "the source table was truncated, but the sink has kept its earlier rows; set decode.value.truncates: apply, or see the rejected event if that is set")
 	case o == compare.Unsupplied && v.copying:
 		j.report.Unchecked = append(j.report.Unchecked, finding("values",
 			"the record leaves the value unchanged, and the copy of the table has not delivered it yet; audit again when `twgd status` no longer shows the copy"))

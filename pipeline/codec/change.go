@@ -19,7 +19,19 @@ type Change struct {
 	Operation byte
 	// Unchanged names the fields whose values an update has left out. They are null in the row.
 	Unchanged []string
+	// Snapshot says whether the event is the first or the last one of a full snapshot of its table.
+	Snapshot SnapshotBound
 }
+
+// SnapshotBound is the place of an event in a snapshot, according to its field source.snapshot.
+type SnapshotBound byte
+
+// The bounds. Debezium marks the only row of a table with just one of them.
+const (
+	NoBound SnapshotBound = iota
+	FirstOfSnapshot
+	LastOfSnapshot
+)
 
 // ChangeProgram is a Program for change events. It appends the row as it is after the change: a null
 // row for a delete, and a row whose columns are all null for a truncate.

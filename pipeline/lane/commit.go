@@ -166,6 +166,9 @@ func (l *Lane) finishLoad(ctx context.Context, ld *load) (sinks.Receipt, error) 
 	if err := l.admitTopics(ctx, ld); err != nil {
 		return sinks.Receipt{}, refused(err)
 	}
+	if err := l.reportSnapshots(ctx, ld); err != nil {
+		return sinks.Receipt{}, refused(err)
+	}
 	report := l.report(ld)
 	if len(ld.rejects) > 0 {
 		if err := report(ctx, ld.rejects); err != nil {
@@ -203,6 +206,19 @@ func (l *Lane) finishLoad(ctx context.Context, ld *load) (sinks.Receipt, error) 
 	l.countMisfits(ld, receipt, noteReplay(ctx, receipt))
 	l.answered(asked, receipt)
 	return receipt, nil
+}
+
+// reportSnapshots calls Options.SnapshotBegins for those of a load.
+func (l *Lane) reportSnapshots(ctx context.Context, ld *load) error {
+	if l.opt.SnapshotBegins == nil {
+		return nil
+	}
+	for p, offset := range ld.snapshots {
+		if err := l.opt.SnapshotBegins(ctx, p, offset); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // ofRanges converts corruption of the file ranges to a fault that an operator must repair. Other errors are retried.

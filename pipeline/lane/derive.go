@@ -49,15 +49,17 @@ func (d *decoder) derive(ctx context.Context, all *sinks.Batch, maxRecord, size 
 	if d.table == nil {
 		return d.decode(all, maxRecord, size)
 	}
+	var snapshot int64
 	s, ok := d.table.Derive(ctx, all, tables.Decoding{Reject: newReject, Refresh: d.Refresh, Variant: maxRecord, Trace: d.traceQuery, Decode: func(b *sinks.Batch) (tables.Slice, bool) {
 		s, ok := d.decode(b, maxRecord, size)
 		if !ok {
 			return tables.Slice{}, false
 		}
+		snapshot = max(snapshot, s.snapshot)
 		misfits := d.Misfits()
 		return tables.Slice{Rows: s.rows, Rejects: s.rejects, Misfits: misfits, Intact: d.Intact(misfits)}, true
 	}})
-	return sifted{rows: s.Rows, rejects: s.Rejects, rest: s.Rest, misfits: s.Misfits, misreads: s.Misreads, tally: s.Tally, passed: s.Passed}, ok
+	return sifted{rows: s.Rows, rejects: s.Rejects, rest: s.Rest, misfits: s.Misfits, misreads: s.Misreads, tally: s.Tally, passed: s.Passed, snapshot: snapshot}, ok
 }
 
 // misfits returns those of the slice that was decoded last.

@@ -38,6 +38,8 @@ type load struct {
 	queued    map[record.Partition]time.Time // when the lane got the oldest rows of each partition
 	ends      map[record.Partition]end       // only for a sink that is fed in order
 
+	snapshots map[record.Partition]int64 // the last sifted.snapshot of each partition that has one
+
 	rejects []sinks.Reject   // found by the lane, not yet reported
 	tallies map[topic]*tally // of its records
 	misfits misfits.Counts   // found by the decoder
@@ -60,6 +62,12 @@ func (ld *load) took(p record.Partition, s sifted) {
 	}
 	if _, known := ld.revisions[p.Topic]; !known {
 		ld.revisions[p.Topic] = s.revision
+	}
+	if s.snapshot > 0 {
+		if ld.snapshots == nil {
+			ld.snapshots = map[record.Partition]int64{}
+		}
+		ld.snapshots[p] = s.snapshot
 	}
 	rejects := s.rejects
 	for i := range rejects {

@@ -55,6 +55,8 @@ type Options struct {
 	Missed func(ctx context.Context, p record.Partition, covered record.SpanSet, firstInRaw int64) error
 	// Dropped, if set, is called instead of Missed for a table that has none of the coverage that was known before.
 	Dropped func(ctx context.Context, p record.Partition, known record.SpanSet) error
+	// SnapshotBegins, if set, is called before a replica gets the first record of a snapshot that follows earlier offsets.
+	SnapshotBegins func(ctx context.Context, p record.Partition, offset int64) error
 	// Suspect, if set, is told of a table that may be damaged, or of the whole sink by the empty name. It must not block.
 	Suspect func(table string)
 	// Gate holds the topics whose tables must first follow a migration of the source. It may be nil.

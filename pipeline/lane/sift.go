@@ -20,8 +20,9 @@ type sifted struct {
 	misfits  []sinks.Misfit // found by the decoder, if it was asked
 	misreads []tables.Misread
 	tally    tables.Tally
-	passed   int // records that were decoded, and that a derived table has filtered out or rejected
-	revision int // of the definition by which they were decoded
+	passed   int   // records that were decoded, and that a derived table has filtered out or rejected
+	snapshot int64 // the offset of the last record that begins a snapshot which the sink does not apply, or 0
+	revision int   // of the definition by which they were decoded
 }
 
 // minExpansion is how many bytes a value may always gain by decoding. Only a larger max_record raises
@@ -51,6 +52,9 @@ func sift(d *schema.BatchDecoder, all *sinks.Batch, maxRecord, size int64) (s si
 	}
 	s.rows, s.rest = split(all, values.Rows())
 	s.rows.Records, s.rows.Values, s.rows.ExtraExpected = d.AsTombstones(s.rows.Records), values, d.ExtraExpected()
+	for _, row := range d.UnappliedSnapshots() {
+		s.snapshot = all.Records[row].Offset
+	}
 	for _, r := range refused {
 		if rec := &all.Records[r.Index]; oversize(rec) {
 			r.Detail = sizeDetail(rec.Payload(), maxRecord)

@@ -145,6 +145,7 @@ func (c *Config) CompleteChanges(d *config.File, path string) {
 	c.Value.Unwrap = fixed(".value.unwrap", c.Value.Unwrap, "debezium", described)
 	c.Value.UnavailableValue = fixed(".value.unavailable_value", c.Value.UnavailableValue, "", "the source uses no placeholder")
 	c.Value.Truncates = fixed(".value.truncates", c.Value.Truncates, "apply", "a repeated copy of a table starts with a truncate, which sinks must apply")
+	c.Value.Snapshots = fixed(".value.snapshots", c.Value.Snapshots, "keep", "the source itself removes the rows that a repeated copy lacks")
 }
 
 // embedded is the Source of such values. The zero Ref is JSON, or XML if that is configured.

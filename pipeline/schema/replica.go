@@ -14,7 +14,8 @@ import (
 //   - A record with fields that cannot be decoded has a row with the others, since a later record may
 //     leave them unchanged. Its column.Refusal tells the sink to reject it.
 //   - With a JDBC sink as the Connector, the fields that a record's schema lacks are unchanged.
-//   - A truncate event has a column.Refusal too, unless Unwrapping.Truncates is set.
+//   - A truncate event has a column.Refusal too, unless Unwrapping.Truncates is set and its topic has one table.
+//   - With Unwrapping.ReplacesOnSnapshot, a column marks the first and the last record of each snapshot.
 //   - If valueKey names fields, the rows of change events have them in column.Before.
 func (v *Values) ForReplica(valueKey []string) *Values {
 	if len(valueKey) == 0 {
@@ -33,8 +34,6 @@ func (v *Values) ForReplicaByTopic(valueKey func(topic string) []string) *Values
 }
 
 var refusalField = column.Field{ID: column.FirstAddedID + 3, Name: column.Refusal, Type: column.Type{Kind: column.Text}}
-
-const truncateRefusal = sinks.ReasonContract + ": the source table was truncated; to remove the older rows, set decode.value.truncates: apply and run `twgd apply`"
 
 const forwardedEndRefusal = sinks.ReasonContract + ": a copy has ended in another stream; to remove the rows that it lacks, set copy_mode: truncate there and copy again"
 

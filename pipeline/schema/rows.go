@@ -25,7 +25,7 @@ type additions struct {
 
 	changes              []change // in the order of their rows
 	operation, unchanged *column.Column
-	refusal              *column.Column
+	refusal, bound       *column.Column
 	before               *column.Batch // nil unless rows get column.Before
 	beforeFields         []string      // those that it gets for the current topic
 }
@@ -33,7 +33,8 @@ type additions struct {
 type change struct {
 	row int
 	codec.Change
-	refusal string // as in column.Refusal
+	refusal   string // as in column.Refusal
+	truncates bool   // it is a truncate event, and not one of twgd's own that resemble it
 }
 
 // extended caches the shape of a topic's rows for one shape each of its values and keys.
@@ -51,6 +52,7 @@ const keyID = column.FirstAddedID + 100
 func newAdditions(v *Values, keys *catalog, patient bool) additions {
 	a := additions{newInline: map[Ref]*inlineSchema{}, operation: column.New(changeFields[0].Type), unchanged: column.New(changeFields[1].Type)}
 	a.envelopes.keep, a.refusal = v.keeps, column.New(refusalField.Type)
+	a.bound = column.New(boundField.Type)
 	if v.Key != nil {
 		a.keyDecoder = newBatchDecoder(v.Key, keys, patient)
 	}
@@ -71,6 +73,9 @@ func (v *Values) extend(value, key *column.Shape) *column.Shape {
 	}
 	if v.Unwrap.Replica {
 		s.Fields = append(s.Fields, refusalField)
+	}
+	if v.Unwrap.hasBounds() {
+		s.Fields = append(s.Fields, boundField)
 	}
 	if v.hasBefore(value) {
 		s.Fields = append(s.Fields, column.Field{ID: beforeID, Name: column.Before, Type: column.Type{Kind: column.Struct, Fields: below(beforeID, value.Fields)}})
@@ -139,13 +144,18 @@ func (d *BatchDecoder) DecodeSlice(b *sinks.Batch, bounds Bounds) (values *colum
 		}
 	}
 	if d.Unwrap.FindsUnchanged() {
-		if d.fillChanges(values.Rows()); d.Unwrap.hasOperation() {
+		d.judgeWholeTableEvents(values.Shape(), keyShape)
+		d.fillChanges(values.Rows())
+		if d.Unwrap.hasOperation() {
 			added = append(added, d.operation)
 		}
 		added = append(added, d.unchanged)
 	}
 	if d.Unwrap.Replica {
 		added = append(added, d.refusal)
+	}
+	if d.Unwrap.hasBounds() {
+		added = append(added, d.bound)
 	}
 	if d.before != nil {
 		added = append(added, resized(d.before, values.Rows()).Root())
@@ -183,13 +193,7 @@ func (d *BatchDecoder) noteChange(row int, p codec.Program, absent []string, ref
 		d.before.AppendNull() // a sink rejects a delete without a key
 	}
 	c := changes.Change()
-	switch {
-	case c.Operation != 't' || d.Unwrap.Truncates:
-	case d.Unwrap.IgnoresTruncates:
-		refusal = sinks.FilteredOut
-	default:
-		refusal = truncateRefusal
-	}
+	truncates := c.Operation == 't'
 	if c.Operation == tablecopy.End && d.Unwrap.Replica {
 		c.Operation = 't'
 		if tablecopy.Forwarded(d.lacks.topic) {
@@ -200,13 +204,14 @@ func (d *BatchDecoder) noteChange(row int, p codec.Program, absent []string, ref
 	if c.Operation != 'd' && c.Operation != 't' {
 		c.Unchanged = append(c.Unchanged, absent...)
 	}
-	d.changes = append(d.changes, change{row, c, refusal})
+	d.changes = append(d.changes, change{row, c, refusal, truncates})
 }
 
 func (d *BatchDecoder) fillChanges(rows int) {
 	d.operation.Truncate(0)
 	d.unchanged.Truncate(0)
 	d.refusal.Truncate(0)
+	d.bound.Truncate(0)
 	rest := d.changes
 	for row := range rows {
 		var c change
@@ -220,6 +225,9 @@ func (d *BatchDecoder) fillChanges(rows int) {
 			d.refusal.AppendBytes([]byte(c.refusal))
 		} else {
 			d.refusal.AppendNull()
+		}
+		if d.Unwrap.hasBounds() {
+			appendBound(d.bound, c.Snapshot)
 		}
 		for _, name := range c.Unchanged {
 			d.unchanged.Child(0).AppendBytes([]byte(name))

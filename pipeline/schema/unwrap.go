@@ -36,6 +36,10 @@ type Unwrapping struct {
 	Truncates bool
 	// IgnoresTruncates means that this refusal is sinks.FilteredOut, so the events are not rejected.
 	IgnoresTruncates bool
+	// ForcesTruncates means that the topic's keys are not searched for the signs of several merged tables.
+	ForcesTruncates bool
+	// ReplacesOnSnapshot means that a replica removes the rows that a complete snapshot of Debezium's lacks.
+	ReplacesOnSnapshot bool
 	// NullDefaults means that a null is replaced with the default that the value's schema has for its field.
 	NullDefaults bool
 	// Snapshots means that a replica applies the truncate records of a source with snapshots. Otherwise they are refused.
@@ -67,6 +71,9 @@ func (v *ValueConfig) completeUnwrap(d *config.File, path string) {
 	if d.Given(path+".truncates") && v.Truncates != "reject" && (v.key || v.Unwrap != "debezium") {
 		d.Problem(path+".truncates", config.Problem{Text: "applies only to values with unwrap: debezium"})
 	}
+	if v.Snapshots == "replace" && (v.key || v.Unwrap != "debezium") {
+		d.Problem(path+".snapshots", config.Problem{Text: "applies only to values with unwrap: debezium"})
+	}
 	if v.Nulls == "default" && v.Registry == "" && v.Format != "avro" && v.Unwrap == "" {
 		d.Problem(path+".nulls", config.Problem{Text: "needs a schema with defaults: format: avro, a registry, or unwrap"})
 	}
@@ -80,7 +87,8 @@ func (v *ValueConfig) completeUnwrap(d *config.File, path string) {
 func (v *ValueConfig) unwrapping() Unwrapping {
 	return Unwrapping{Connect: v.Unwrap != "" && v.Format == "json", Debezium: v.Unwrap == "debezium" && !v.key,
 		Flattened: v.Unwrap != "debezium" && v.UnavailableValue != "", Placeholder: cmp.Or(v.UnavailableValue, DefaultPlaceholder),
-		Scalars: v.key && v.encoding() == JSON, Text: v.Format == "text", Truncates: v.Truncates == "apply" || v.snapshots, Snapshots: v.snapshots,
+		Scalars: v.key && v.encoding() == JSON, Text: v.Format == "text", Truncates: v.Truncates == "apply" || v.Truncates == "force" || v.snapshots, Snapshots: v.snapshots,
+		ForcesTruncates: v.Truncates == "force" || v.changes || v.snapshots, ReplacesOnSnapshot: v.Snapshots == "replace",
 		IgnoresTruncates: v.Truncates == "ignore", NullDefaults: v.Nulls == "default"}
 }
 
@@ -219,7 +227,10 @@ func (e *envelopes) open(u Unwrapping, value []byte) (s *inlineSchema, payload [
 func (v *Values) keeps(path []string) bool {
 	if v.Unwrap.Debezium {
 		if len(path) == 1 {
-			return path[0] == "op" || path[0] == "after" || path[0] == "before" && v.Unwrap.Replica
+			return path[0] == "op" || path[0] == "after" || v.Unwrap.Replica && (path[0] == "before" || path[0] == "source")
+		}
+		if path[0] == "source" {
+			return path[1] == "snapshot"
 		}
 		path = path[1:]
 	}

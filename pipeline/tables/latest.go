@@ -279,7 +279,7 @@ func (l changeLayout) describe(stream *column.Batch, outcomes []outcome) (added 
 				to.AppendBytes([]byte(sinks.FilteredOut))
 			case f.Name == column.Operation && o.filtered:
 				to.AppendBytes([]byte("d"))
-			case f.Name == column.Operation:
+			case f.Name == column.Operation, f.Name == tablecopy.BoundColumn:
 				to.Take(from, []int32{int32(i)})
 			default:
 				to.AppendNull()

@@ -66,6 +66,9 @@ func (s *Sink) share() {
 	options := tablesink.Options{Typed: c.Typed(), Latest: c.KeepsLatest(), Alters: c.Create, Compression: c.Compression, Metadata: c.metadata(), Deps: s.deps}
 	s.shared, s.front = lakehouse.New("Delta", &s.deps, options, s.tableOf)
 	s.shared.Twin = s.twin
+	if s.KeepsLatest() && s.perTopic() {
+		s.shared.Keeper.OverrideName = s.config.RenameTopic.Apply
+	}
 }
 
 // Traits implements sinks.Sink.

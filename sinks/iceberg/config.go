@@ -167,7 +167,7 @@ func (c *Config) checkTerm(key, text string, term mapping.Term, syntax error, re
 
 // TableOptions implements ability.Overridable.
 func (c *Config) TableOptions() override.Options {
-	return override.Options{Sink: override.Table{PartitionBy: c.PartitionBy, Key: c.Key}, Rules: c.Overrides, Rename: c.RenameTopic}
+	return override.Options{Sink: override.Table{PartitionBy: c.PartitionBy, Key: c.Key, FromValue: c.KeyFrom == "value"}, Rules: c.Overrides, Rename: c.RenameTopic}
 }
 
 func (c *Config) checkOverride(rule override.Rule, report config.Report) {
@@ -176,7 +176,7 @@ func (c *Config) checkOverride(rule override.Rule, report config.Report) {
 		c.checkPartitionBy(*rule.PartitionBy, report)
 	}
 	if rule.Key != nil {
-		c.latest().CheckOverride(*rule.Key, c.KeepsLatest(), report)
+		keyed.CheckOverride(rule.ApplyTo(c.TableOptions().Sink), c.KeepsLatest(), report)
 	}
 }
 

@@ -64,7 +64,7 @@ func lockLatest(t *table, columns []string) statement {
 }
 
 func (u *upserter) writeRows(ctx context.Context) error {
-	if err := u.keys.checkKeys(ctx, u.session); err != nil || !slices.Contains(u.keys.keyed, true) && len(u.keys.truncates) == 0 {
+	if err := u.keys.checkKeys(ctx, u.session); err != nil || !slices.Contains(u.keys.keyed, true) && len(u.keys.truncates)+len(u.keys.snapshots.rows) == 0 {
 		return err
 	}
 	carried, err := u.lock(ctx)
@@ -87,6 +87,9 @@ func (u *upserter) writeRows(ctx context.Context) error {
 		}
 	}
 	if err := u.endExports(ctx, c.active); err != nil {
+		return err
+	}
+	if err := u.endSnapshots(ctx, c.active); err != nil {
 		return err
 	}
 	return u.endCopies(ctx, c.active)

@@ -213,13 +213,9 @@ func (t *table) keyColumnsSQL(row string) string {
 
 // awaitExport makes a truncate wait, and remembers it for the loads that have the rest of its export.
 func (u *upserter) awaitExport(ctx context.Context, i int, f fault) error {
-	name := exportsOf(u.load.topic(i))
-	version := u.load.changes[i].Version
-	entry := fmt.Sprintf("VALUES (%s, '%x', decode('%x', 'hex'))", literal(u.table.name.table), keyed.TruncateKey(name, version), version[:])
-	if err := u.exec(ctx, mergeSQL{table: u.table}.remember(entry)); err != nil {
+	if err := u.rememberEvent(ctx, exportsOf(u.load.topic(i)), u.load.changes[i].Version); err != nil {
 		return err
 	}
-	u.truncated.Add(name, version)
 	return u.wait(ctx, i, f)
 }
 

@@ -19,7 +19,7 @@ import (
 
 // envelope says where a shape has the parts of a change. They get no columns of their own.
 type envelope struct {
-	key, operation, unchanged, before, refusal, effect int // fields of the shape, or noField
+	key, operation, unchanged, before, refusal, effect, bound int // fields of the shape, or noField
 
 	sources map[int]source // the member of the key for each key column of the plan
 	surplus []int          // members that must be null, or different keys would share a row
@@ -28,11 +28,11 @@ type envelope struct {
 func newEnvelope(s *column.Shape) *envelope {
 	return &envelope{key: keyed.EnvelopeField(s, column.Key), operation: keyed.EnvelopeField(s, column.Operation),
 		unchanged: keyed.EnvelopeField(s, column.Unchanged), before: keyed.EnvelopeField(s, column.Before), refusal: keyed.EnvelopeField(s, column.Refusal),
-		effect: keyed.EnvelopeField(s, tablecopy.EffectColumn)}
+		effect: keyed.EnvelopeField(s, tablecopy.EffectColumn), bound: keyed.EnvelopeField(s, tablecopy.BoundColumn)}
 }
 
 func (e *envelope) has(field int) bool {
-	return e != nil && (field == e.key || field == e.operation || field == e.unchanged || field == e.before || field == e.refusal || field == e.effect)
+	return e != nil && (field == e.key || field == e.operation || field == e.unchanged || field == e.before || field == e.refusal || field == e.effect || field == e.bound)
 }
 
 // envelopeOf returns nil unless the table keeps the latest rows.
@@ -163,6 +163,7 @@ type identifier struct {
 	vacated []keyed.Change              // for each row: the delete of its key before an update; nil if no update changes a key
 
 	truncates []int // the truncate events to apply
+	snapshots snapshotBounds
 	merges    keyed.Merges
 
 	cells, identity []byte // scratch space
@@ -188,6 +189,7 @@ func (x *identifier) identify() (upserts, deletes, vacating []int) {
 		if x.keyed[i] && !deleted && x.placer != nil {
 			l.changes[i].Unchanged = x.unchanged()
 		}
+		x.noteBound(i)
 		x.refuseUndecoded(i)
 		moved := x.keyed[i] && x.vacates(i)
 		x.noteOrigin(i, columns, moved)

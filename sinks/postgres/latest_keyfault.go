@@ -57,12 +57,14 @@ func surplusKey(t *table, s *column.Shape, field string) keyFault {
 	f := keyFault{fault: contract("", "the record key has a field that does not fit the table's primary key; set key to the fields that identify a row")}
 	switch {
 	case field == column.Extra:
+		f.cause = "a field of the record key has changed its type"
 		f.advice = "a field of the record keys has changed its type; declare it under decode.key.columns in a new stream, or set key with key_from: value"
 	case slices.ContainsFunc(t.key, func(c found) bool { return keyed.FieldFor(keyed.KeyMembers(s), c.name) == noField }):
 		f.advice = otherKeyFields(t, s)
 	default:
 		f.advice = fmt.Sprintf("the record keys have the field %q, which the primary key (%s) lacks; if the source has renamed a key column, "+
-			"rename it in this table too; otherwise add that column to the primary key, or set key: [%[2]s] if that still identifies a row", field, t.keyList())
+			"rename it in this table too; otherwise add that column to the primary key, as in `%[3]s`, or set key: [%[2]s] if that still identifies a row",
+			field, t.keyList(), t.extendKeySQL(field))
 		f.certain = keyed.FieldFor(s.Fields, field) != noField
 	}
 	return f
@@ -96,6 +98,15 @@ func otherKeyFields(t *table, s *column.Shape) string {
 	}
 	return fmt.Sprintf("the table's key is (%s), but the record keys have the fields (%s); rename the columns, or set key with key_from: value",
 		t.keyList(), strings.Join(fields, ", "))
+}
+
+// extendKeySQL returns the statement that adds the column of a field to a primary key with PostgreSQL's default name.
+func (t *table) extendKeySQL(field string) string {
+	var key []target
+	for _, name := range append(t.keyNames(), t.columnNames([]string{field})...) {
+		key = append(key, target{name: name})
+	}
+	return fmt.Sprintf("ALTER TABLE %s DROP CONSTRAINT %s, ADD PRIMARY KEY (%s)", t.name.sql(), quote(t.name.table+"_pkey"), columnList(key))
 }
 
 func (t *table) keyList() string { return strings.Join(t.keyNames(), ", ") }

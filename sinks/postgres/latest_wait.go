@@ -127,7 +127,7 @@ GROUP BY 1, 2, 3`
 
 // findCascades sets u.cascades if the load deletes rows.
 func (u *upserter) findCascades(ctx context.Context) error {
-	if len(u.deletes)+len(u.keys.truncates) == 0 {
+	if len(u.deletes)+len(u.keys.truncates)+len(u.keys.snapshots.rows) == 0 {
 		return nil
 	}
 	rows, err := u.query(ctx, cascadesSQL, u.table.name.sql())

@@ -1,4 +1,4 @@
-// Package override gives some tables of a sink their own partition_by and key. It does no I/O.
+// Package override gives some tables of a sink their own partition_by, key and key_from. It does no I/O.
 package override
 
 import (
@@ -18,6 +18,7 @@ type Rule struct {
 	Match       string    `yaml:"match" json:"match" required:"set a regular expression" pattern:"." form:"a regular expression" example:"'^orders'" doc:"RE2 expression that is searched for in the topic's name, after rename_topic. Use ^ and $ to match all of the name."`
 	PartitionBy *[]string `yaml:"partition_by" json:"partition_by,omitempty" auto:"the sink's partition_by" example:"#[region]" doc:"Replaces the sink's partition_by for the matching tables. [] leaves them unpartitioned."`
 	Key         *[]string `yaml:"key" json:"key,omitempty" auto:"the sink's key" example:"#[id]" doc:"Replaces the sink's key for the matching tables. With [], they get the key of a sink without that option."`
+	KeyFrom     string    `yaml:"key_from" json:"key_from,omitempty" auto:"the sink's key_from" since:"0.7.0" enum:"key|value" example:"#value" doc:"Replaces the sink's key_from for the matching tables. It needs key in the same override."`
 }
 
 // Rules are a sink's option overrides. The first rule that matches a table applies to it.
@@ -27,11 +28,12 @@ type Rules []Rule
 type Table struct {
 	PartitionBy []string
 	Key         []string
+	FromValue   bool // key_from is value
 }
 
 // Equal reports whether both have the same options.
 func (t Table) Equal(other Table) bool {
-	return slices.Equal(t.PartitionBy, other.PartitionBy) && slices.Equal(t.Key, other.Key)
+	return slices.Equal(t.PartitionBy, other.PartitionBy) && slices.Equal(t.Key, other.Key) && t.FromValue == other.FromValue
 }
 
 // compiled caches a *regexp.Regexp for each Rule.Match. It is nil for an invalid pattern, which Check reports.
@@ -47,13 +49,16 @@ func (r Rule) matches(name string) bool {
 	return pattern != nil && pattern.MatchString(name)
 }
 
-// applyTo returns the options of a sink with those that the rule replaces.
-func (r Rule) applyTo(t Table) Table {
+// ApplyTo returns the options of a sink with those that the rule replaces.
+func (r Rule) ApplyTo(t Table) Table {
 	if r.PartitionBy != nil {
 		t.PartitionBy = *r.PartitionBy
 	}
 	if r.Key != nil {
 		t.Key = *r.Key
+	}
+	if r.KeyFrom != "" {
+		t.FromValue = r.KeyFrom == "value"
 	}
 	return t
 }
@@ -113,14 +118,14 @@ func (o Options) For(topic string) Table {
 	if len(o.Rules) == 0 {
 		return o.Sink
 	}
-	return o.Rules.For(o.Rename.Apply(topic)).applyTo(o.Sink)
+	return o.Rules.For(o.Rename.Apply(topic)).ApplyTo(o.Sink)
 }
 
 // All returns the options that a table can have: the sink's own, and then those of each rule.
 func (o Options) All() []Table {
 	all := []Table{o.Sink}
 	for _, rule := range o.Rules {
-		all = append(all, rule.applyTo(o.Sink))
+		all = append(all, rule.ApplyTo(o.Sink))
 	}
 	return all
 }
@@ -163,7 +168,9 @@ func (r Rules) Check(name string, report Report, checkTable func(Rule, Report)) 
 		case slices.ContainsFunc(r[:i], func(earlier Rule) bool { return earlier.Match == rule.Match }):
 			report(path+".match", rule.Match, "an earlier override has the same pattern, and only the first match applies; merge the two")
 		}
-		if rule.PartitionBy == nil && rule.Key == nil {
+		if rule.KeyFrom != "" && rule.Key == nil {
+			report(path+".key_from", "", "needs key in the same override")
+		} else if rule.PartitionBy == nil && rule.Key == nil {
 			report(path, "", "an override needs partition_by or key")
 		}
 		checkTable(rule, func(key, found, problem string) { report(path+"."+key, found, problem) })

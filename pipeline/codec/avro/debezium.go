@@ -128,6 +128,7 @@ func (p *changeProgram) Append(to *column.Batch, value []byte) error {
 		return codec.ErrShape
 	}
 	p.change.Unchanged, p.before, p.listed = p.change.Unchanged[:0], nil, nil
+	p.change.Snapshot = codec.NoBound
 	if p.row.reset(); p.options.Flattened {
 		return p.row.Append(to, p.omitUnchanged(value))
 	}
@@ -177,10 +178,12 @@ func (p *changeProgram) AppendBefore(to *column.Batch, fields []string) error {
 }
 
 // split returns the field op and the encoded field after, and sets p.before and p.listed. Each is nil if it is
-// missing or null.
+// missing or null. It also notes the bound of a snapshot.
 func (p *changeProgram) split(value []byte) (operation, row []byte, err error) {
 	d, i := &p.outer.decoder, 0
 	d.begin(value, value)
+	var source *schema
+	sourceAt := 0
 	for k := range p.outer.writer.fields {
 		f := &p.outer.writer.fields[k]
 		p.at.path = f.name
@@ -193,6 +196,8 @@ func (p *changeProgram) split(value []byte) (operation, row []byte, err error) {
 			operation, _ = d.prefixed(from)
 		case f.name == "after" && s.kind == "record":
 			row = value[from:end]
+		case f.name == "source" && s.kind == "record":
+			source, sourceAt = s, from
 		case f.name == "before" && s == p.old.writer:
 			p.before = value[from:end]
 		case f.name == "unchanged" && s.kind == "array" && s.branches[0].kind == "string":
@@ -203,7 +208,24 @@ func (p *changeProgram) split(value []byte) (operation, row []byte, err error) {
 	if i != len(value) {
 		return nil, nil, &codec.Error{Reason: codec.Malformed, Detail: "unexpected bytes after the value"}
 	}
+	if source != nil && string(operation) == "r" {
+		p.change.Snapshot = p.boundIn(source, sourceAt)
+	}
 	return operation, row, nil
+}
+
+// boundIn reads the well-formed record source of a snapshot's event, which starts at i.
+func (p *changeProgram) boundIn(source *schema, i int) codec.SnapshotBound {
+	d := &p.outer.decoder
+	for k := 0; k < len(source.fields) && i >= 0; k++ {
+		f := &source.fields[k]
+		if f.name == "snapshot" {
+			text, _ := d.textAt(f.schema, i)
+			return cdc.Bound(text)
+		}
+		i = d.skip(&p.at, f.schema, i)
+	}
+	return codec.NoBound
 }
 
 // chosen returns the schema of the well-formed value at i, which is a branch if s is a union, and

@@ -67,6 +67,7 @@ func (p *changeProgram) Append(to *column.Batch, value []byte) error {
 		return codec.ErrShape
 	}
 	p.change.Unchanged, p.before = p.change.Unchanged[:0], nil
+	p.change.Snapshot = codec.NoBound
 	if p.options.Flattened && p.isWhole(value) {
 		return p.row.Append(to, value)
 	}
@@ -79,13 +80,15 @@ func (p *changeProgram) Append(to *column.Batch, value []byte) error {
 	case err != nil:
 		return err
 	}
-	var operation, row []byte
+	var operation, row, source []byte
 	for name, member := range Members(checked) {
 		switch {
 		case string(name) == "op":
 			operation = member
 		case string(name) == "after":
 			row = Document(&p.documents[0], member)
+		case string(name) == "source" && member[0] == '{':
+			source = member
 		case string(name) == "before":
 			p.before = Document(&p.documents[1], member)
 		}
@@ -100,12 +103,28 @@ func (p *changeProgram) Append(to *column.Batch, value []byte) error {
 	switch p.change.Operation {
 	case 'd', 't':
 		return cdc.AppendEmpty(to, p.change.Operation)
+	case 'r':
+		p.change.Snapshot = p.boundIn(source)
 	case 'u', 'c': // an update of the key becomes a delete and a create
 		if !p.isWhole(row) {
 			row = p.omitUnchanged(row)
 		}
 	}
 	return p.row.Append(to, row)
+}
+
+// boundIn reads the object source of a snapshot's event, which may be nil.
+func (p *changeProgram) boundIn(source []byte) codec.SnapshotBound {
+	if source == nil {
+		return codec.NoBound
+	}
+	for name, member := range Members(source) {
+		if string(name) == "snapshot" {
+			text, _ := p.unquote(member)
+			return cdc.Bound(text)
+		}
+	}
+	return codec.NoBound
 }
 
 // AppendPartial implements codec.ReplicaProgram.

@@ -13,14 +13,15 @@ import (
 
 // valueKeyOf compares the key of an edited replica with the keys that its rows were written with.
 func valueKeyOf(ctx context.Context, options sinks.Config, k *change.Sink, tap *tables.Tap) (key change.ValueKey, _ error) {
-	keying, _ := sinks.KeyingOf(options)
 	edited := slices.ContainsFunc(k.Written, func(old change.Settings) bool { return !maps.Equal(old, k.Settings) })
-	if !edited || !keying.FromValue || !sinks.KeepsLatest(options) {
-		return key, nil
-	}
-	var columns []string // of the keys of all tables
+	var columns []string // of all keys that come from the value
 	for _, keying := range ability.Keyings(options) {
-		columns = append(columns, keying.Columns...)
+		if keying.FromValue {
+			columns = append(columns, keying.Columns...)
+		}
+	}
+	if !edited || len(columns) == 0 || !sinks.KeepsLatest(options) {
+		return key, nil
 	}
 	now, err := tap.Formula(ctx, k.Settings[change.Query], columns)
 	if err != nil {

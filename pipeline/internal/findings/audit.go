@@ -57,8 +57,10 @@ func (a Audit) Stored(f audit.Finding) (stored change.Finding, logged bool) {
 		stored.Depth = change.Coverage
 	case f.Kind == change.OldRowsMissing:
 		stored.Depth, stored.Count = change.Rows, f.Count
-	case f.Kind == change.TombstonesMissed:
+	case f.Kind == change.TombstonesMissed, f.Kind == change.SnapshotRepeated:
 		stored.Count = f.Count
+	case f.Kind == change.TablesEmptied:
+		stored.Depth = change.Unprovable
 	case probed || f.Count > 1 || a.Options.Sample != (audit.Sample{}): // the span is only that of one difference
 		stored.Span = nil
 	}
@@ -115,6 +117,8 @@ func (a Audit) Disproves(f change.Finding) bool {
 	switch {
 	case f.Kind == change.TombstonesMissed: // if rows remain, the report has a finding that replaces it
 		return a.Report.FoundAllUndeleted(f)
+	case f.Kind == change.SnapshotRepeated: // likewise
+		return a.Report.SettlesSnapshot(f)
 	case f.Reach == change.SourceRecords:
 		return o.EndToEnd && o.Sample == audit.Sample{} && o.Since.IsZero() && !a.hindered(f.Sink, "source")
 	case f.Kind == change.Lost: // every audit compares all of the coverage

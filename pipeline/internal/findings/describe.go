@@ -117,7 +117,11 @@ func remedy(f change.Finding, stream string) string {
 		return "they cannot be masked again; have the source send them again, or erase their records with `twgd forget --to TIME`; afterwards, or " + accept
 	case kind.Remedy == change.ByMask:
 		return "to mask them, run `twgd apply" + ofStream + " --allow-loss`; " + accept
-	case f.Kind == change.StartedLate:
+	case f.Kind == change.SnapshotRepeated && f.Count > 0:
+		return "to remove them, set decode.value.snapshots: replace, run `twgd apply" + ofStream + " --allow-loss`, and then " + audit + "; " + accept
+	case f.Kind == change.SnapshotRepeated:
+		return "when it has ended, " + audit + " names those rows, or ends the finding if there are none; " + accept
+	case f.Kind == change.StartedLate, f.Kind == change.TablesEmptied:
 		return "have the source send all rows again; afterwards, or " + accept
 	case f.Kind == change.OldRowsWrong:
 		return "correct those rows yourself, or restore them from a backup; afterwards, or " + accept

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/stream-arrow/twgd/internal/table/override"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 )
 
@@ -43,15 +44,15 @@ func (o *Options) Check(keeps, typed bool, report func(key, found, problem strin
 	}
 }
 
-// CheckOverride reports the problems of the key that an override puts in the place of Key.
-func (o *Options) CheckOverride(key []string, keeps bool, report func(key, found, problem string)) {
+// CheckOverride reports the problems of the key that an override gives to a table.
+func CheckOverride(t override.Table, keeps bool, report func(key, found, problem string)) {
 	switch {
 	case !keeps:
 		report("key", "", "needs keep: latest on the sink")
-	case o.FromValue && len(key) == 0:
+	case t.FromValue && len(t.Key) == 0:
 		report("key", "", "key_from: value needs the list of fields that identify a row")
 	default:
-		(&Options{Key: key}).Check(keeps, true, report)
+		(&Options{Key: t.Key}).Check(keeps, true, report)
 	}
 }
 

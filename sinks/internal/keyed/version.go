@@ -50,9 +50,14 @@ func (v *Version) Offset() int64 { return int64(binary.BigEndian.Uint64(v[versio
 // Timestamp returns that of the record.
 func (v *Version) Timestamp() int64 { return int64(binary.BigEndian.Uint64(v[:]) ^ 1<<63) }
 
+// SharesLog reports whether two records are in the same partition.
+func (v *Version) SharesLog(w *Version) bool {
+	return bytes.Equal(v[VersionLog:VersionPosition], w[VersionLog:VersionPosition])
+}
+
 // After reports whether v replaces w: by position within a partition, and otherwise by timestamp.
 func (v *Version) After(w *Version) bool {
-	if bytes.Equal(v[VersionLog:VersionPosition], w[VersionLog:VersionPosition]) {
+	if v.SharesLog(w) {
 		return bytes.Compare(v[VersionPosition:VersionKey], w[VersionPosition:VersionKey]) > 0
 	}
 	return bytes.Compare(v[:], w[:]) > 0

@@ -22,7 +22,7 @@ type TableOptions struct {
 func (o *TableOptions) TermsText() string { return strings.Join(o.partitionBy, ", ") }
 
 func (o *TableOptions) configured() override.Table {
-	return override.Table{PartitionBy: o.partitionBy, Key: o.Latest.Key}
+	return override.Table{PartitionBy: o.partitionBy, Key: o.Latest.Key, FromValue: o.Latest.FromValue}
 }
 
 // Overrides finds the TableOptions of each topic. It is safe for concurrent use.
@@ -37,6 +37,7 @@ func NewOverrides(o override.Options, latest keyed.Options, parseTerm func(strin
 	for _, configured := range o.All() {
 		t := &TableOptions{Latest: latest, partitionBy: configured.PartitionBy}
 		t.Latest.Key = configured.Key
+		t.Latest.FromValue = configured.FromValue
 		for _, text := range configured.PartitionBy {
 			term, err := parseTerm(text)
 			if err != nil {

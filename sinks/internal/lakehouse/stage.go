@@ -63,6 +63,7 @@ func (f *Front) Stage(ctx context.Context, g ability.Goal, id string) (ability.S
 	twin.Upkeep.Suspend(true)
 	if f.KeepsLatest() {
 		twin.Keeper.Accepts, twin.Keeper.Reread = f.shared.Keeper.Accepts, f.shared.Keeper.Reread
+		twin.Keeper.Staging = true
 	}
 	f.shared.mu.Lock()
 	f.shared.twins = append(f.shared.twins, twin)

@@ -30,6 +30,10 @@ import (
 
 // Keeper holds what the loads of one sink share. It is safe for concurrent use.
 type Keeper struct {
+	// OverrideName returns the name by which an override matches a topic. It is nil unless each topic has its own table.
+	OverrideName func(topic string) string
+	// Staging means that the tables are replacements, for which no rejects can be accepted.
+	Staging   bool
 	encoder   *tablesink.Encoder
 	optionsOf func(tablesink.Table) *keyed.Options
 	keyOf     func(tablesink.Table) Key
@@ -197,7 +201,7 @@ func (c *Changes) checkKeys(ctx context.Context) error {
 		if !run.lasting && (c.again || sinks.IsReplay(ctx)) { // these report their rejects
 			continue
 		}
-		advice := run.advice
+		advice := run.advice + k.rekeyAdvice(run.keyFault, p.Topic)
 		if c.key.isBytes() && !k.encoder.Metadata.ForTable(c.table.Columns().Has).Has(metacol.PartOf(keyed.RecordKey)) {
 			advice = "the keys are not decoded, and the option metadata leaves them out; set decode.key, or metadata: all"
 		} else if !run.blocks(c.fitted || k.keyOf(c.table).known()) {
@@ -206,9 +210,10 @@ func (c *Changes) checkKeys(ctx context.Context) error {
 		if accepted, err := k.accepts(ctx, p); err != nil {
 			return &sinks.Error{Kind: sinks.Retry, Reason: "look up accepted rejects", Err: err}
 		} else if !accepted {
-			d := k.encoder.Deps
-			failure := c.table.Failure("commit to", tablesink.Blocked("%s", advice+fmt.Sprintf(
-				" (to reject such records instead, run `twgd sink accept-rejects -c FILE %s/%s --topic %s`)", d.Stream, d.Name, p.Topic)))
+			if d := k.encoder.Deps; !k.Staging {
+				advice += fmt.Sprintf(" (to reject such records instead, run `twgd sink accept-rejects -c FILE %s/%s --topic %s`)", d.Stream, d.Name, p.Topic)
+			}
+			failure := c.table.Failure("commit to", tablesink.Blocked("%s", advice))
 			return &sinks.TopicError{Partition: p, Err: &sinks.Error{Kind: sinks.Blocked, Reason: failure.Reason}} // with a cause, validate would cut the advice
 		}
 	}

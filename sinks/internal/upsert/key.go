@@ -104,10 +104,12 @@ func (h *hasher) sum() key {
 
 // keyFault says why a record has no key. The zero value means that it has one.
 type keyFault struct {
-	detail  string
-	advice  string // what to change if all keys are like this one
-	certain bool   // the source table has changed, so later keys will be like this one
-	lasting bool   // later keys that fit do not make it an exception
+	detail   string
+	advice   string // what to change if all keys are like this one
+	valueKey string // the columns that would fit if they came from the value, or ""
+	retyped  string // a key column that must first get the type of the new keys, or ""
+	certain  bool   // the source table has changed, so later keys will be like this one
+	lasting  bool   // later keys that fit do not make it an exception
 }
 
 var (
@@ -128,7 +130,7 @@ type keyReader struct {
 
 // isEnvelope reports whether a field describes the record instead of being part of its value.
 func isEnvelope(f column.Field) bool {
-	return f.ID >= column.FirstAddedID && slices.Contains([]string{column.Key, column.Operation, column.Unchanged, column.Before, column.Refusal, tablecopy.EffectColumn}, f.Name)
+	return f.ID >= column.FirstAddedID && slices.Contains([]string{column.Key, column.Operation, column.Unchanged, column.Before, column.Refusal, tablecopy.EffectColumn, tablecopy.BoundColumn}, f.Name)
 }
 
 // valueFields returns the fields of a shape, in which those of the envelope have no name.
@@ -200,17 +202,32 @@ func (r *keyReader) read(h *hasher, b *sinks.Batch, i int) (key, keyFault) {
 }
 
 func (r *keyReader) surplusFault(s *column.Shape, key column.Value, surplus int) keyFault {
-	field := key.Type().Fields[surplus].Name
-	f := keyFault{detail: "the record key has a field that the table's key lacks", certain: field != column.Extra && keyed.FieldFor(valueFields(s), field) != keyed.NoField,
-		advice: fmt.Sprintf("the record keys have the field %q, which the table's key (%s) lacks; set key: [%[2]s] if that still identifies a row; otherwise name columns that all records have in key, with key_from: value, and run `twgd apply`", field, r.list())}
-	if n := slices.IndexFunc(r.fields, func(i int) bool { return i == keyed.NoField || key.At(i).Null() }); n >= 0 {
+	fields := key.Type().Fields
+	field := fields[surplus].Name
+	lacked := slices.IndexFunc(r.fields, func(i int) bool { return i == keyed.NoField || key.At(i).Null() })
+	if field == column.Extra {
+		f := keyFault{detail: "a field of the record key has changed its type", advice: "a field of the record keys has changed its type", valueKey: r.list()}
+		if lacked >= 0 {
+			f.retyped = r.Columns[lacked]
+			f.certain = keyed.FieldFor(valueFields(s), f.retyped) != keyed.NoField
+		}
+		return f
+	}
+	f := keyFault{detail: "the record key has a field that the table's key lacks", certain: keyed.FieldFor(valueFields(s), field) != keyed.NoField}
+	if lacked >= 0 {
 		f.advice = fmt.Sprintf("the record keys have the field %q instead of %s, and a table has one key for all its records; "+
 			"restore the source table's key and copy its rows again (with a Postgres source, `twgd source copy`), "+
-			"or name columns that all records have in key, with key_from: value, and run `twgd apply`", field, r.Columns[n])
+			"or name columns that all records have in key, with key_from: value, and run `twgd apply`", field, r.Columns[lacked])
+		return f
 	}
-	if field == column.Extra {
-		f.advice = "a field of the record keys has changed its type; name columns of the value in key, with key_from: value, and run `twgd apply`"
+	var present []string
+	for i := range fields {
+		if fields[i].Name != column.Extra && !key.At(i).Null() {
+			present = append(present, fields[i].Name)
+		}
 	}
+	f.advice = fmt.Sprintf("the record keys have the field %q, which the table's key (%s) lacks; set key: [%[2]s] if that still identifies a row", field, r.list())
+	f.valueKey = strings.Join(present, ", ")
 	return f
 }
 

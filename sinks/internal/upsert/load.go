@@ -46,6 +46,7 @@ type Changes struct {
 	read      bool
 	deletes   int64                       // records that have no row and were not rejected
 	truncates keyed.Truncates             // including sweeps
+	bounds    []keyed.Bound               // of Debezium's snapshots
 	effects   map[string]tablecopy.Effect // of sweeps, by topic
 	moves     moves
 	merges    keyed.Merges
@@ -195,8 +196,14 @@ func (c *Changes) add(b *sinks.Batch, reject func(i int, reason, detail string))
 	c.uncarried = c.uncarried || !a.form.carriesKey
 	var without []int
 	var hash keyed.KeyHash
+	marks := keyed.EnvelopeField(b.Values.Shape(), tablecopy.BoundColumn)
 	for i := range b.Records {
 		version := a.partition.With(&b.Records[i])
+		if marks != keyed.NoField && !c.options.IgnoreDeletes {
+			if bound, ok := keyed.BoundOf(b.Values.Column(marks).Value(i), b.Partition.Topic, version); ok {
+				c.bounds = append(c.bounds, bound)
+			}
+		}
 		k, hasRow := a.record(i, &version)
 		if !hasRow {
 			without = append(without, i)

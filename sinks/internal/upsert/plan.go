@@ -137,11 +137,11 @@ func (ts truncations) removes(v *keyed.Version) bool {
 	return len(ts) > 0 && ts[logOf(v)].Removes(v)
 }
 
-// truncates returns the truncates and sweeps that the table of deleted keys has.
+// truncates returns the truncates, sweeps and bounds of snapshots that the table of deleted keys has.
 func (t Table) truncates(ctx context.Context) (keyed.Truncates, error) {
 	var keys []key
 	for _, p := range t.Partitions {
-		for _, name := range []string{p.Topic, keyed.SweepsOf(p.Topic)} {
+		for _, name := range []string{p.Topic, keyed.SweepsOf(p.Topic), keyed.BeginsOf(p.Topic), keyed.EndsOf(p.Topic)} {
 			hash := keyed.TruncateKey(name, keyed.VersionOf(p))
 			keys = append(keys, keyOf(hash[:]))
 		}
@@ -168,9 +168,18 @@ func (t Table) truncations(known keyed.Truncates) truncations {
 	return out
 }
 
-// truncate adds the new truncates and all sweeps to the plan. It returns the new and the stored events that remove rows.
+// truncate adds the new truncates, including the snapshots that the load completes, and all sweeps to the plan. It returns
+// the new and the stored events that remove rows.
 func (c *Changes) truncate(ctx context.Context, t Table, p *Plan) (truncations, error) {
 	known, err := t.truncates(ctx)
+	for _, b := range c.bounds {
+		for _, begin := range known.Completed(b.Topic, c.bounds) {
+			c.truncates.Add(b.Topic, begin)
+		}
+	}
+	for _, b := range c.bounds {
+		c.truncates.Add(b.Name, b.Version)
+	}
 	for hash, v := range c.truncates {
 		if addTruncate(known, hash, v) {
 			p.Deleted = append(p.Deleted, Deletion{Key: hash, Version: v})

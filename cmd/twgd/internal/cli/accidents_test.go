@@ -64,6 +64,13 @@ var accidents = []accident{
 		happen: then(missTombstone, audits("--end-to-end")), correct: resendTombstone},
 	{name: "a tombstone is missed permanently", sinks: []string{"delta"}, kind: "tombstones_missed", class: loss, accepted: true, prepare: compactedReplica,
 		happen: then(missTombstone, audits("--end-to-end"))},
+	{name: "a second snapshot has all rows", sinks: replicaSinks, kind: "snapshot_repeated", class: doubt, prepare: debeziumReplica, happen: sendsSnapshot(1, 2)},
+	{name: "a second snapshot lacks a row", sinks: replicaSinks, kind: "snapshot_repeated", class: loss, prepare: debeziumReplica,
+		happen: then(sendsSnapshot(1, 100), audits("--values")), correct: followSnapshots},
+	{name: "the rows that a second snapshot lacks are kept", sinks: []string{"delta"}, kind: "snapshot_repeated", class: loss, accepted: true, prepare: debeziumReplica,
+		happen: then(sendsSnapshot(1, 100), audits("--values"))},
+	{name: "a truncate empties another table of its topic", sinks: []string{"delta"}, kind: "tables_emptied", class: loss, accepted: true, prepare: debeziumReplica,
+		happen: then(truncateOtherTable, audits("--values"))},
 
 	{name: "a replica is dropped and loaded", sinks: lakes, kind: "old_rows_missing", class: damage, accepted: true, prepare: replica,
 		happen: then((*damageLab).expireRaw, dropTable, loadsOnce)},

@@ -32,6 +32,9 @@ type damageLab struct {
 	// Further options of the source, raw, the sink's kind and the stream. The first three begin with a comma.
 	source, raw, options, stream string
 
+	changes bool   // the records are Debezium's events
+	value   string // then further options of decode.value, after a comma
+
 	records int
 	through time.Time // through which both tables were complete before the accident
 	damaged bool      // an audit has failed, so loads may store no time
@@ -115,6 +118,10 @@ func newDamageLab(t *testing.T, kind string, open func(*damageLab) destination) 
 
 // configure writes the configuration file.
 func (l *damageLab) configure() {
+	decoding := "value: {format: json, columns: {id: bigint}}"
+	if l.changes {
+		decoding = "value: {format: json, unwrap: debezium" + l.value + "}"
+	}
 	l.must(os.WriteFile(l.file, fmt.Appendf(nil, `version: 2
 node: {id: one, data_dir: %[1]s/one, http: "127.0.0.1:0"}
 streams:
@@ -122,10 +129,10 @@ streams:
     source: {kafka: {brokers: [%[2]q], partitions: {hit: [0], spared: [0]}%[3]s}}
     raw: {to: "file://%[1]s/raw", flush: {age: 10ms}%[4]s}
     quarantine: {to: "file://%[1]s/quarantine"}
-    decode: {value: {format: json, columns: {id: bigint}}}
+    decode: {%[9]s}
     %[5]s
     sinks: [{name: db, heartbeat: 1m, %[6]s: {%[7]s%[8]s}}]
-`, l.dir, l.broker.ListenAddrs()[0], l.source, l.raw, l.stream, l.kind, l.destination.options, l.options), 0o644))
+`, l.dir, l.broker.ListenAddrs()[0], l.source, l.raw, l.stream, l.kind, l.destination.options, l.options, decoding), 0o644))
 }
 
 // send gives each of some topics a record with a new key.
@@ -134,6 +141,9 @@ func (l *damageLab) send(topics ...string) {
 	for _, topic := range topics {
 		l.records++
 		r := &kgo.Record{Topic: topic, Key: fmt.Append(nil, l.records), Value: fmt.Appendf(nil, `{"id":%d}`, l.records)}
+		if l.changes {
+			r.Value = fmt.Appendf(nil, `{"op":"c","after":%s,"source":{"table":"first"}}`, r.Value)
+		}
 		l.must(l.client.ProduceSync(l.Context(), r).FirstErr())
 	}
 }

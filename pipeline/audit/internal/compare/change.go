@@ -22,6 +22,7 @@ type Change struct {
 	Op        string      // of a change event
 	Unchanged []string    // the fields that keep their values
 
+	origin Origin   // only for a replica, and not for twgd's own events
 	before []field  // of the row that an event deletes or updates; only for a replica
 	absent []string // those of Unchanged that the record's schema lacks, which no earlier record needs to have
 }
@@ -133,7 +134,11 @@ func (d *decoder) unwrapped(ctx context.Context, topic string, r *record.Record)
 		if u.Replica && v.Member("before").Kind != datum.Null {
 			c.before, _ = d.fieldsOf(v.document("before"))
 		}
-		if c.Op = v.Member("op").Text; c.Op == "d" || c.Op == "t" {
+		c.Op = v.Member("op").Text
+		if u.Replica && listed.Kind != datum.List {
+			c.origin = originOf(c.Op, v.Member("source"))
+		}
+		if c.Op == "d" || c.Op == "t" {
 			c.Deleted = c.Op == "d"
 			return nil, c, nil
 		}

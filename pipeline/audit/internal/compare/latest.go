@@ -32,8 +32,9 @@ type Identity struct {
 	Deleted   bool // these three are as in Change
 	Op        string
 	Unchanged []string
-	Leaves    bool // the source has deleted the key
-	Sweeps    bool // the record is a truncate that marks rows instead of removing them
+	Origin    Origin // zero unless it is one of Debezium's events
+	Leaves    bool   // the source has deleted the key
+	Sweeps    bool   // the record is a truncate that marks rows instead of removing them
 	// Row is empty if the record lacks a part of the key. Otherwise Fields has the fields for
 	// sinks.Snapshot.DeletedAfter.
 	Row    string
@@ -59,6 +60,7 @@ func (c *Comparer) Identify(ctx context.Context, r Record, k sinks.Keying) (id I
 	defer c.releaseMemory()
 	fields, change, err := c.rowOf(ctx, r, nil)
 	id.Deleted, id.Op, id.Unchanged = change.Deleted, change.Op, change.Unchanged
+	id.Origin = change.origin
 	if id.Op == "t" && err == nil {
 		id.Sweeps, err = c.sweeps(ctx, r)
 	}
@@ -68,10 +70,11 @@ func (c *Comparer) Identify(ctx context.Context, r Record, k sinks.Keying) (id I
 			return id, ofKey
 		}
 	}
+	fromValue := k.FromValue || id.Op != "" && precedesWiderKey(change.Key, k)
 	switch {
-	case k.FromValue && id.Deleted:
+	case fromValue && id.Deleted:
 		id.Row, id.Fields = valueKey(change.before, k)
-	case k.FromValue:
+	case fromValue:
 		id.Row, id.Fields = valueKey(fields, k)
 		if old, _ := valueKey(change.before, k); id.Op == "u" && old != id.Row && id.Row != "" {
 			id.Vacated = old
@@ -85,6 +88,22 @@ func (c *Comparer) Identify(ctx context.Context, r Record, k sinks.Keying) (id I
 	id.Leaves = change.Deleted && !change.Filtered
 	id.Other = otherKey(r, change.Key, id.Leaves, k)
 	return id, err
+}
+
+// precedesWiderKey reports whether a decoded key has only some of the table's key columns, and nothing else. The table's
+// key was then extended after the event was written, and the event's rows have the other columns.
+func precedesWiderKey(key datum.Value, k sinks.Keying) bool {
+	fitting := 0
+	for _, member := range key.Items {
+		if member.Kind == datum.Null {
+			continue
+		}
+		if !slices.ContainsFunc(k.Columns, func(name string) bool { return strings.EqualFold(name, member.Name) }) {
+			return false
+		}
+		fitting++
+	}
+	return fitting > 0 && fitting < len(k.Columns)
 }
 
 // restOfKey returns Identity.Rest, given the decoded key and Identity.Fields.

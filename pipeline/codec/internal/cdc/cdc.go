@@ -34,6 +34,17 @@ func Operation(op []byte, hasRow bool) (byte, error) {
 	return 0, &codec.Error{Reason: codec.Unfit, Path: "op", Detail: "the event does not change a table; expected c, u, r, d or t"}
 }
 
+// Bound interprets the field source.snapshot of an event whose operation is r.
+func Bound(snapshot []byte) codec.SnapshotBound {
+	switch string(snapshot) {
+	case "first", "first_in_data_collection":
+		return codec.FirstOfSnapshot
+	case "last", "last_in_data_collection":
+		return codec.LastOfSnapshot
+	}
+	return codec.NoBound
+}
+
 // AppendEmpty appends the row of a delete or a truncate.
 func AppendEmpty(to *column.Batch, op byte) error {
 	if op == 'd' {

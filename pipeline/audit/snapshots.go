@@ -1,0 +1,167 @@
+package audit
+
+import (
+	"context"
+	"slices"
+
+	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/audit/internal/compare"
+	"github.com/stream-arrow/twgd/pipeline/audit/internal/fold"
+	"github.com/stream-arrow/twgd/sinks"
+)
+
+// This file finds what Debezium's snapshots and truncates leave wrong in a replica: rows that a later snapshot lacks, and
+// rows that an event of another source table in the same topic has removed.
+
+// sourceTable is what the records of a topic say about one of its tables. A Position without a partition is absent.
+type sourceTable struct {
+	earliest   fold.Position
+	begin, end fold.Position // the latest bounds of its snapshots
+	alone      bool          // begin is also the end, and has no mark of a first record
+	// since has, for each partition, the table's first record that its own truncates and snapshots have left.
+	since map[*record.Partition]fold.Position
+	reset fold.Position // its latest truncate, or begin if that is later
+}
+
+// snapshotFacts is the result for one topic of a replica.
+type snapshotFacts struct {
+	begin        fold.Position // of the topic's latest snapshot
+	complete     bool          // the sink has its last record
+	merged       bool          // the topic has several tables, and one of them has records from before its snapshot
+	beyondOption bool          // decode.value.snapshots cannot remove the rows, or has not
+	lacking      int64         // rows that precede the snapshot
+	keys         []string      // of some of them
+	emptied      fold.Position // a record whose row an event of another table has removed
+
+	covered map[int32]int64 // the end of the compared offsets of each partition
+}
+
+func laterOf(a, b fold.Position) fold.Position {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
+
+// noteOrigin adds a decoded record, in the order of its partition, to the table that it comes from.
+func (p *latestPartition) noteOrigin(id compare.Identity, at fold.Position) {
+	origin := id.Origin
+	follows := p.previous.Partition != nil && p.previous.Offset == at.Offset-1
+	alone := follows && origin.Stage == compare.LastInSnapshot && !p.inSnapshot && len(p.table.ofTopic(p.Partition.Topic)) == 1
+	p.previous = at
+	p.inSnapshot = origin.Stage == compare.FirstInSnapshot || origin.Stage == compare.WithinSnapshot
+	if origin.Table == "" {
+		return
+	}
+	s := p.table.sourceTable(p.Partition.Topic, origin.Table)
+	if s.earliest.Partition == nil || s.earliest.After(at) {
+		s.earliest = at
+	}
+	if origin.Stage == compare.LastInSnapshot {
+		s.end = laterOf(s.end, at)
+	}
+	begins := origin.Stage == compare.FirstInSnapshot || alone
+	if begins && at.After(s.begin) {
+		s.begin = at
+		s.alone = alone
+	}
+	if begins || id.Op == "t" {
+		s.reset = laterOf(s.reset, at)
+		delete(s.since, at.Partition)
+	}
+	if _, known := s.since[at.Partition]; !known && id.Op != "t" && !id.Deleted {
+		s.since[at.Partition] = at
+	}
+}
+
+func (t *latestTable) ofTopic(topic string) []*latestPartition {
+	return slices.DeleteFunc(slices.Clone(t.partitions), func(p *latestPartition) bool { return p.Partition.Topic != topic })
+}
+
+func (t *latestTable) sourceTable(topic string, name string) *sourceTable {
+	if t.sources[topic] == nil {
+		t.sources[topic] = map[string]*sourceTable{}
+	}
+	if t.sources[topic][name] == nil {
+		t.sources[topic][name] = &sourceTable{since: map[*record.Partition]fold.Position{}}
+	}
+	return t.sources[topic][name]
+}
+
+// checkSnapshots sets the snapshotFacts of each topic, if all its records were read.
+func (t *latestTable) checkSnapshots(ctx context.Context) error {
+	if !t.Values || t.window != nil || t.keying.IgnoreDeletes || t.partitions[0].values.partial {
+		return nil
+	}
+	for topic, tables := range t.sources {
+		partitions := t.ofTopic(topic)
+		f := &snapshotFacts{covered: map[int32]int64{}}
+		expired := false
+		for _, p := range partitions {
+			f.covered[p.Partition.Number] = max(f.covered[p.Partition.Number], hull(p.covered).To)
+			expired = expired || p.values.expired > 0
+		}
+		repeated := false
+		for _, s := range tables {
+			f.begin = laterOf(f.begin, s.begin)
+			f.complete = s.hasEnded()
+			f.beyondOption = s.alone || t.Decode.Unwrap.ReplacesOnSnapshot
+			repeated = repeated || s.begin.Partition != nil && (expired || precedes(s.earliest, s.begin))
+			if len(tables) > 1 {
+				f.emptied = laterOf(f.emptied, t.removedByOther(s))
+			}
+		}
+		f.merged = repeated && len(tables) > 1
+		if repeated && !f.merged {
+			if err := t.countLacking(ctx, partitions, f); err != nil {
+				return err
+			}
+		}
+		partitions[0].values.snapshots = f
+	}
+	return nil
+}
+
+// hasEnded reports whether the table's latest snapshot is complete.
+func (s *sourceTable) hasEnded() bool {
+	return s.begin.Partition != nil && s.end.Partition != nil && !precedes(s.end, s.begin)
+}
+
+// precedes is the opposite of Position.After, except that equal timestamps do not order two partitions.
+func precedes(a, b fold.Position) bool {
+	return b.After(a) && (*a.Partition == *b.Partition || a.Timestamp != b.Timestamp)
+}
+
+// removedByOther returns a record of a table that a truncate or a snapshot has removed, although none of its own follows.
+func (t *latestTable) removedByOther(s *sourceTable) (found fold.Position) {
+	for p, at := range s.since {
+		if !s.reset.After(at) && t.snapshot.DeletedAfter(*p, &record.Record{Offset: at.Offset, Timestamp: at.Timestamp}) {
+			found = laterOf(found, at)
+		}
+	}
+	return found
+}
+
+// namedKeys is how many keys of lacking rows a report names.
+const namedKeys = 10
+
+// countLacking counts the replica's rows that precede a topic's snapshot, including those that are older than raw.
+func (t *latestTable) countLacking(ctx context.Context, partitions []*latestPartition, f *snapshotFacts) error {
+	wanted := offsets{}
+	for _, p := range partitions {
+		wanted[p.Partition] = record.NewSpanSet(record.Span{To: hull(p.covered).To})
+	}
+	wanted[*f.begin.Partition] = record.NewSpanSet(record.Span{To: f.begin.Offset})
+	return eachRow(ctx, t.snapshot, wanted, func(of record.Partition, row sinks.StoredRow) error {
+		at := fold.Position{Partition: &of, Offset: row.Offset, Timestamp: ability.TimestampOf(row)}
+		if row.Layout.Shared || !wanted[of].Overlaps(only(row.Offset)) || !precedes(at, f.begin) {
+			return nil
+		}
+		f.lacking++
+		if len(f.keys) < namedKeys {
+			f.keys = append(f.keys, compare.ShowKey(row, t.keying))
+		}
+		return nil
+	})
+}

@@ -1,0 +1,69 @@
+package audit
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/text/plural"
+	"github.com/stream-arrow/twgd/internal/text/termtext"
+)
+
+type sinkTopic struct{ sink, topic string }
+
+// snapshots judges the snapshotFacts of a topic in a replica, which may be nil.
+func (j *judge) snapshots(sink, topic string, s *snapshotFacts) {
+	if s == nil {
+		return
+	}
+	if j.report.snapshots == nil {
+		j.report.snapshots = map[sinkTopic]*snapshotFacts{}
+	}
+	j.report.snapshots[sinkTopic{sink, topic}] = s
+	accept := func(kind string) string {
+		return fmt.Sprintf("`%s --topic %s --sink %s --kind %s`", j.command("raw accept-gaps"), termtext.ShellWord(topic), termtext.ShellWord(sink), kind)
+	}
+	if at := s.emptied; at.Partition != nil {
+		f := findingAt(*at.Partition, change.TablesEmptied, sink)
+		f.Span = new(only(at.Offset))
+		f.Text = fmt.Sprintf("topic %s merges several source tables, and a truncate or a snapshot of one has removed the rows of others from sink %s; "+
+			"let the router add its field to the keys, have the source send those tables again, and then run %s", termtext.Line(topic), sink, accept(f.Kind))
+		j.report.Findings = append(j.report.Findings, f)
+	}
+	if !s.merged && s.lacking == 0 {
+		return
+	}
+	f := findingAt(*s.begin.Partition, change.SnapshotRepeated, sink)
+	f.Span = &record.Span{To: s.begin.Offset + 1}
+	snapshot := fmt.Sprintf("the snapshot at offset %d of %v", s.begin.Offset, *s.begin.Partition)
+	switch {
+	case s.merged:
+		j.strictly(f, "sink %s was not searched for rows that %s lacks, because the topic merges several source tables", sink, snapshot)
+	case !s.complete:
+		j.strictly(f, "sink %s has %s from before %s, which has not ended; audit again when it has", sink, plural.Count(s.lacking, "row"), snapshot)
+	default:
+		f.Count = s.lacking
+		f.Text = fmt.Sprintf("sink %s keeps %s that %s lacks; %s; to keep them, run %s", sink, plural.Count(f.Count, "row"), snapshot, j.removalOfLacking(s), accept(f.Kind))
+		j.report.Findings = append(j.report.Findings, f)
+		keys := limitedTexts{texts: s.keys, more: int(f.Count) - len(s.keys)} // a finding's text may be stored, so it has no keys
+		j.note("the keys that sink %s keeps, although %s lacks them:\n  %s", sink, snapshot, strings.Join(keys.all(), "\n  "))
+	}
+}
+
+// removalOfLacking says how to remove the rows that a complete snapshot lacks.
+func (j *judge) removalOfLacking(s *snapshotFacts) string {
+	if s.beyondOption {
+		return "if the source has deleted them, insert and delete their keys there, and repeat this audit"
+	}
+	return fmt.Sprintf("if it has all rows of the source table, set decode.value.snapshots: replace, run `%s --allow-loss`, and repeat this audit", j.command("apply"))
+}
+
+// SettlesSnapshot reports whether the audit has counted the rows that the snapshot of a finding lacks.
+func (r *Report) SettlesSnapshot(f change.Finding) bool {
+	s := r.snapshots[sinkTopic{f.Sink, f.Topic}]
+	if s == nil || s.begin.Partition == nil || s.merged || s.lacking > 0 && !s.complete {
+		return false
+	}
+	return f.Partition == nil || f.Span == nil || s.covered[*f.Partition] >= f.Span.To
+}

@@ -1,0 +1,45 @@
+package schema
+
+import (
+	"slices"
+	"strconv"
+	"testing"
+)
+
+func TestReplicaMarksTheBoundsOfSnapshotsWithAndWithoutASchema(t *testing.T) {
+	const withSource = `{"type":"struct","fields":[{"type":"struct","field":"after","fields":[{"type":"int32","field":"id"}]},
+		{"type":"struct","field":"source","fields":[{"type":"string","field":"db"},{"type":"string","field":"snapshot"}]},{"type":"string","field":"op"}]}`
+	for _, schema := range []string{"null", withSource} {
+		var pairs []string
+		for _, mark := range []string{`"first"`, `"true"`, `"last_in_data_collection"`, `"incremental"`, `"first_in_data_collection"`, `"last"`, `null`} {
+			pairs = append(pairs, "", enveloped(schema, `{"after":{"id":1},"source":{"db":"first","snapshot":`+mark+`},"op":"r"}`))
+		}
+		const row, declared = `id=1 _op="r"`, `format: json, unwrap: debezium, columns: {id: bigint}`
+		const first, last = row + ` _twg_snapshot="b"`, row + ` _twg_snapshot="e"`
+		replacing := valuesOf(t, `{value: {snapshots: replace, `+declared+`}}`)
+		same(t, cells(t, replacing.ForReplica(nil).Decoder(false), keyed(pairs...)), first, row, last, row, first, last, row)
+		same(t, cells(t, replacing.Decoder(false), keyed(pairs...)), slices.Repeat([]string{row}, 7)...)
+
+		keeping := valuesOf(t, `{value: {`+declared+`}}`).ForReplica(nil).Decoder(false)
+		same(t, cells(t, keeping, keyed(pairs...)), slices.Repeat([]string{row}, 7)...)
+		if rows := keeping.UnappliedSnapshots(); !slices.Equal(rows, []int{0, 4}) {
+			t.Errorf("snapshots begin at the rows %v", rows)
+		}
+	}
+}
+
+func TestReplicaRefusesATruncateIfARouterHasExtendedTheKeys(t *testing.T) {
+	const applied = `_op="t"`
+	refused := applied + ` _refusal=` + strconv.Quote(mergedTruncateRefusal)
+	for _, c := range []struct{ key, truncates, want string }{
+		{`{"id":1,"__dbz__physicalTableIdentifier":"sh1"}`, "apply", refused},
+		{`{"id":1,"shard":"sh1"}`, "apply", refused},
+		{`{"id":1,"shard":"sh1"}`, "force", applied},
+		{`{"id":1,"Day":2}`, "apply", applied},
+		{`{"_id":1}`, "apply", applied},
+	} {
+		v := valuesOf(t, `{key: {format: json}, value: {format: json, unwrap: debezium, truncates: `+c.truncates+`}}`).ForReplica(nil)
+		cells(t, v.Decoder(false), keyed(c.key, event("c", `{"id":1,"day":2}`)))
+		same(t, cells(t, v.Decoder(false), keyed("", `{"op":"t"}`)), c.want) // as after a restart
+	}
+}
