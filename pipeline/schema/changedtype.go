@@ -68,7 +68,7 @@ func (d *BatchDecoder) warnChangedTypes(t *topic, values *column.Batch) {
 	}
 }
 
-// identifiesRows reports whether a replica has a column in its key, whose type no retype changes.
+// identifiesRows reports whether a replica has a column in its key. A retype is not enough for that, so the sink gives the advice.
 func (d *BatchDecoder) identifiesRows(name string) bool {
 	if !d.Unwrap.Replica || d.keyDecoder == nil {
 		return false

@@ -87,7 +87,7 @@ func (s *survey) count() *tally {
 }
 
 // span matches the JSON of a time that may be outside a day, such as MySQL's 838:59:59.
-var span = regexp.MustCompile(`^"-?\d{2,3}:\d\d:\d\d(\.\d{1,6})?"$`)
+var span = regexp.MustCompile(`^"-?\d{2,3}:[0-5]\d:[0-5]\d(\.\d{1,6})?"$`)
 
 // owner returns the field that has column k in the current row.
 func (s *survey) owner(k int) string {

@@ -48,6 +48,9 @@ func (s *Sink) Retype(ctx context.Context, f column.Field) (statement string, er
 		if err := ss.restoreMisfits(ctx, change, f.Type.Kind); err != nil {
 			return err
 		}
+		if err := ss.restoreSpans(ctx, change); err != nil {
+			return err
+		}
 		return ss.exec(ctx, dropConversions+"COMMIT")
 	})
 	if err != nil {

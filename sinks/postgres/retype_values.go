@@ -128,3 +128,12 @@ func (s *session) restoreMisfits(ctx context.Context, c retyping, kind column.Ki
 	return s.execLong(ctx, fmt.Sprintf("UPDATE %s SET %[2]s = _twg_new::%[6]s, _extra = nullif(_extra - %[3]s, '{}') FROM %s WHERE %[2]s IS NULL AND _twg_stored = %[5]s::text AND %[7]s",
 		c.table.name.sql(), quote(c.column.name), literal(c.field), convertedTable, c.jsonSQL(), c.to, cmp.Or(c.where, "true")))
 }
+
+// restoreSpans is restoreMisfits for the times outside a day, which the decoder leaves to a sink with an interval column.
+func (s *session) restoreSpans(ctx context.Context, c retyping) error {
+	if c.to != intervalType || c.table.others[column.Extra].sqlType != "jsonb" {
+		return nil
+	}
+	return s.execLong(ctx, fmt.Sprintf("UPDATE %s SET %[2]s = (_extra ->> %[3]s)::interval, _extra = nullif(_extra - %[3]s, '{}') WHERE %[2]s IS NULL AND (_extra -> %[3]s)::text ~ %s",
+		c.table.name.sql(), quote(c.column.name), literal(c.field), literal(span.String())))
+}

@@ -4,11 +4,13 @@ package e2e
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stream-arrow/twgd/test/harness"
 	"github.com/stream-arrow/twgd/test/servers"
@@ -216,4 +218,39 @@ func TestSpellingsOfAColumnShareItInReplicas_Long(t *testing.T) {
 			m.inLakes(map[string]string{"email": emails, "City": cities, "Email__2": "", "ID__2": ""})
 		})
 	}
+}
+
+func TestPrintedRetypesConvertRowsThatAreOlderThanRaw_Long(t *testing.T) {
+	t.Parallel()
+	m := layMigrating(t, debeziumDecoding, nil)
+	row := func(id int, fields ...mysqlField) harness.Record {
+		r := mysqlRow(append([]mysqlField{mysqlID(id)}, fields...)...)
+		r.Value = bytes.Replace(r.Value, []byte("connector.mysql"), []byte("connector.postgresql"), 1) // so that took gets a time column
+		return r
+	}
+	m.Send(row(1, mysqlField{"took", mysqlTime, "3020399000000"}, mysqlField{"state", mysqlBoolean, "true"},
+		mysqlField{"made", mysqlTimestamp, `"2024-02-29T12:00:00Z"`}, mysqlField{"day", mysqlDate, "19782"}))
+	node := m.bed.node
+	node.Streams[0].Raw.Retain = "2s"
+	node.Start()
+	harness.Await(t, "the record to expire", 2*time.Minute, func() (string, bool) {
+		m.Send(row(2))
+		time.Sleep(time.Second)
+		var chains []struct{ Genesis int64 }
+		harness.Must(t, json.Unmarshal([]byte(m.twgd(0, "raw ls -o json")), &chains))
+		return fmt.Sprint(chains), len(chains) > 0 && chains[0].Genesis > 0
+	})
+	node.Stop()
+	node.Streams[0].Raw.Retain = ""
+
+	const noon = "1709208000000"
+	m.Send(row(2, mysqlField{"took", mysqlTime, "-5400000000"}, mysqlField{"state", mysqlTinyint, "2"},
+		mysqlField{"made", mysqlDatetime, noon}, mysqlField{"day", mysqlDatetime, noon}))
+	if advice := m.followAdvice(m.twgd(3, "run --once --strict")); advice != "day timestamp_ntz, made timestamp_ntz, state bigint, took interval" {
+		t.Errorf("the log advises %q", advice)
+	}
+	m.inPostgres("concat_ws(', ', took, state, made, day, _extra)",
+		"838:59:59, 1, 2024-02-29 12:00:00, 2024-02-29 00:00:00|-01:30:00, 2, 2024-02-29 12:00:00, 2024-02-29 12:00:00")
+	m.inLakes(map[string]string{"took": "3020399000000|-5400000000", "state": "1|2", "made": "2024-02-29 12:00:00|2024-02-29 12:00:00",
+		"day": "2024-02-29 00:00:00|2024-02-29 12:00:00", "_extra": "None|None"})
 }

@@ -94,6 +94,9 @@ func (s *Reader) tryType(ctx context.Context, stored []storedColumn, to column.F
 // tryOnOldRows is rebuild.TryType for the rows that are older than raw. It skips a sink that cannot be read, because
 // the inspection reports that, and the rewrite may be its repair.
 func (s *Reader) tryOnOldRows(ctx context.Context, c storedColumn, to column.Field) (refusal string, _ error) {
+	if c.Type.Kind == column.Time && to.Type.Origin == column.Interval { // which holds every time
+		return "", nil
+	}
 	for _, sink := range s.Config.Sinks {
 		if !sink.Options.Typed() || schema.SameType(c.Type, to.Type) {
 			continue

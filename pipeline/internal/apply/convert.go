@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -35,7 +36,11 @@ func (s *Reader) declaredConverter(f column.Field) (ability.ValueConverter, erro
 	}
 	name := column.AppendQuoted(nil, []byte(f.Name))
 	row := column.NewBatch(shape)
+	ofConnector := s.Config.Decode.Value.Unwrap != ""
 	return func(value []byte) (column.Value, bool) {
+		if ofConnector {
+			value = asInSchema(value, f.Type.Kind)
+		}
 		row.Truncate(0)
 		if err := program.Append(row, fmt.Appendf(nil, "{%s:%s}", name, value)); err != nil {
 			return column.Value{}, false
@@ -43,6 +48,22 @@ func (s *Reader) declaredConverter(f column.Field) (ability.ValueConverter, erro
 		misfit := row.Column(1).Value(0)
 		return row.Column(0).Value(0), misfit.Null()
 	}, nil
+}
+
+var (
+	booleanDigits = map[string][]byte{"false": {'0'}, "true": {'1'}}
+	timeInUTC     = regexp.MustCompile(`^("[-\d]+T[:.\d]+)(?:Z|\+00:00)"$`)
+)
+
+// asInSchema respells a stored value that a column of another kind takes from a connector's schema, but not from plain JSON.
+func asInSchema(value []byte, to column.Kind) []byte {
+	switch digit := booleanDigits[string(value)]; {
+	case digit != nil && to >= column.Int32 && to <= column.Decimal:
+		return digit
+	case to == column.LocalTimestamp:
+		return timeInUTC.ReplaceAll(value, []byte(`$1"`))
+	}
+	return value
 }
 
 // sourceOf is tables.Tap.Source, with the spelling of the column's declaration.

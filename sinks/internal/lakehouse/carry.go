@@ -338,9 +338,13 @@ func (c *carrier) rowsFor(l *sinks.RowLayout, extra bool) *recast.Rows {
 // asDeclared gives a retyped field the type that the stream decodes. Tables store several of those as text.
 func (c *carrier) asDeclared(f column.Field) column.Field {
 	declared := c.goal.Columns[c.partitions[0].Topic]
-	_, retyped := c.goal.Former[f.Name]
-	if retyped && declared != nil && declared.Index(f.Name) >= 0 {
-		f.Type = declared.Fields[declared.Index(f.Name)].Type
+	former, retyped := c.goal.Former[f.Name]
+	if !retyped || declared == nil || declared.Index(f.Name) < 0 {
+		return f
+	}
+	to := declared.Fields[declared.Index(f.Name)].Type
+	if former.Kind != column.Time || to.Kind != column.Time { // otherwise the stored microseconds stay, and may exceed a day
+		f.Type = to
 	}
 	return f
 }
