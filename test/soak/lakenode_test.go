@@ -53,7 +53,7 @@ func startLakeNode(t *testing.T) *lakeNode {
 	n.Node = suite.Node(t, "lakes", stream)
 	n.Registries = []any{registry}
 	if *profiles != "" {
-		n.Env = map[string]string{"GODEBUG": "memprofilerate=8192"} // the default is too coarse for a small heap
+		n.Env = map[string]string{"GODEBUG": "memprofilerate=65536"} // the default is too coarse for a small heap
 	}
 	n.Start()
 	return n
