@@ -2,6 +2,7 @@ package delta
 
 import (
 	"fmt"
+	"reflect"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -88,9 +89,13 @@ func TestTheStateOfAnIdleTableIsPackedAndContinues(t *testing.T) {
 		if idle.log.State != nil || busy.log.State == nil {
 			t.Errorf("the idle table takes %d bytes, and the busy one %d", idle.log.Memory(), busy.log.Memory())
 		}
+		restored, fresh := must(idle.snapshot(t.Context())), must(l.unopened().tableOf(first[1].Partition.Topic).snapshot(t.Context()))
+		if len(fresh.state.Files) == 0 || !reflect.DeepEqual(restored.state.Files, fresh.state.Files) {
+			t.Errorf("the idle table has the files %v, want %v", restored.state.Files, fresh.state.Files)
+		}
 		l.write(s, ofTopics(2, 1)[1])
-		if files := must(idle.snapshot(t.Context())).state.Files; len(files) != 2 {
-			t.Errorf("after its second commit, the idle table has %d files", len(files))
+		if got := must(s.Coverage(t.Context(), first[1].Partition)); got.String() != sinks.Prefix(2).String() {
+			t.Errorf("after another commit, the idle table covers %v", got)
 		}
 	})
 }

@@ -18,7 +18,7 @@ type Rule struct {
 	Match       string    `yaml:"match" json:"match" required:"set a regular expression" pattern:"." form:"a regular expression" example:"'^orders'" doc:"RE2 expression that is searched for in the topic's name, after rename_topic. Use ^ and $ to match all of the name."`
 	PartitionBy *[]string `yaml:"partition_by" json:"partition_by,omitempty" auto:"the sink's partition_by" example:"#[region]" doc:"Replaces the sink's partition_by for the matching tables. [] leaves them unpartitioned."`
 	Key         *[]string `yaml:"key" json:"key,omitempty" auto:"the sink's key" example:"#[id]" doc:"Replaces the sink's key for the matching tables. With [], they get the key of a sink without that option."`
-	KeyFrom     string    `yaml:"key_from" json:"key_from,omitempty" auto:"the sink's key_from" since:"0.7.0" enum:"key|value" example:"#value" doc:"Replaces the sink's key_from for the matching tables. It needs key in the same override."`
+	KeyFrom     string    `yaml:"key_from" json:"key_from,omitempty" auto:"the sink's key_from" since:"0.7.0" enum:"|key|value" example:"#value" doc:"Replaces the sink's key_from for the matching tables. It needs key in the same override."`
 }
 
 // Rules are a sink's option overrides. The first rule that matches a table applies to it.
