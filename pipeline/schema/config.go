@@ -69,11 +69,14 @@ type ValueConfig struct {
 
 	InferFromTables bool `yaml:"infer_from_tables" reach:"new_rows" default:"false" doc:"Give an inferred column the type that it already has in the table of a Postgres, Iceberg, Delta or Zerobus sink, or of a Parquet sink with glue.use_types. A time in a schema also follows the table: it stays a number if its column is an integer. It does not apply to keys."`
 
+	ExtendedJSON bool `yaml:"extended_json" reach:"planned" since:"0.7.0" default:"false" example:"#true" doc:"Read the numbers, dates and ObjectIds of MongoDB's Extended JSON as numbers, timestamps and text. Otherwise they stay objects."`
+
 	XML XMLConfig `yaml:"xml" reach:"planned" doc:"Settings for format: xml."`
 
 	Unwrap           string `yaml:"unwrap" reach:"planned" default:"" enum:"|connect|debezium" doc:"Envelope to remove. connect: the schema and payload of Kafka Connect's JSON. debezium: also a change event, whose row becomes the columns. With either, others defaults to infer."`
 	UnavailableValue string `yaml:"unavailable_value" reach:"planned" default:"" example:"#__debezium_unavailable_value" doc:"The connector's unavailable.value.placeholder, if it is not Debezium's default. Without unwrap: debezium, it also marks values as flattened change events, whose rows get the column _unchanged."`
-	Truncates        string `yaml:"truncates" reach:"planned" default:"reject" enum:"reject|apply|ignore" example:"#apply" doc:"Handling of Debezium's truncate events by sinks with keep: latest. apply: remove the rows of all earlier records of the topic, unless the sink has deletes: ignore. reject: reject the event, and keep the rows. ignore: keep the rows, and skip the event. The default in version 2 is apply."`
+	Truncates        string `yaml:"truncates" reach:"planned" default:"reject" enum:"reject|apply|force|ignore" example:"#apply" doc:"Handling of Debezium's truncate events by sinks with keep: latest. apply: remove the rows of all earlier records of the topic, unless the sink has deletes: ignore, or the keys show that a router merges several tables into the topic. force: apply the event in such a topic too. reject: reject the event, and keep the rows. ignore: keep the rows, and skip the event. The default in version 2 is apply."`
+	Snapshots        string `yaml:"snapshots" reach:"planned" since:"0.7.0" default:"keep" enum:"keep|replace" example:"#replace" doc:"What sinks with keep: latest do with the rows that a later full snapshot of Debezium's lacks. keep: keep them, and report a finding. replace: remove them when the snapshot has ended. Do not use replace if snapshots select only some rows of a table."`
 
 	SkipSchemas []string `yaml:"skip_schemas" reach:"planned" pattern:"^([0-9]{1,10}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})$" form:"a schema id or GUID" example:"#[\"17\"]" doc:"Registry schemas whose records typed sinks reject instead of blocking."`
 
@@ -143,6 +146,7 @@ func (v *ValueConfig) complete(d *config.File, path string, registries []Registr
 	v.checkProtobuf(d, path)
 	v.completeUnwrap(d, path)
 	v.checkXML(d, path)
+	v.checkExtendedJSON(d, path)
 	v.declare(d, path+".columns")
 	v.completeOptions(d, path+".column_options")
 	v.completeLenient(d, path)
@@ -280,6 +284,7 @@ func (c *Config) Values(raw objstore.Bucket, stream string) *Values {
 	out.InferDoubles = v.InferNumbers == "double" || out.alwaysDouble
 	out.InferTimes = v.InferTimes == "timestamp" && !v.key
 	out.InferFromTables, out.Lenient = v.InferFromTables, v.Lenient
+	out.ExtendedJSON = v.ExtendedJSON
 	out.Frame = v.frame()
 	out.Connector = avro.Connector(v.Connector)
 	out.TruncateNanos = v.Nanoseconds == "truncate" || out.Connector == avro.DebeziumJDBCSink

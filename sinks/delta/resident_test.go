@@ -2,6 +2,7 @@ package delta
 
 import (
 	"fmt"
+	"reflect"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -71,6 +72,30 @@ func TestTheHistoriesOfManyTablesShareAMemoryLimit_Slow(t *testing.T) {
 					t.Errorf("%v lacks the file %s", b.Partition, a.Path)
 				}
 			}
+		}
+	})
+}
+
+func TestTheStateOfAnIdleTableIsPackedAndContinues(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newReplica(t)
+		distantTables(l, 1<<20)
+		s, first := l.sink(), ofTopics(2, 0)
+		l.write(s, first...)
+		time.Sleep(time.Hour)
+		l.write(s, ofTopics(1, 1)...)
+		s.shared.Upkeep.Wait()
+		busy, idle := s.tableOf(first[0].Partition.Topic), s.tableOf(first[1].Partition.Topic)
+		if idle.log.State != nil || busy.log.State == nil {
+			t.Errorf("the idle table takes %d bytes, and the busy one %d", idle.log.Memory(), busy.log.Memory())
+		}
+		restored, fresh := must(idle.snapshot(t.Context())), must(l.unopened().tableOf(first[1].Partition.Topic).snapshot(t.Context()))
+		if len(fresh.state.Files) == 0 || !reflect.DeepEqual(restored.state.Files, fresh.state.Files) {
+			t.Errorf("the idle table has the files %v, want %v", restored.state.Files, fresh.state.Files)
+		}
+		l.write(s, ofTopics(2, 1)[1])
+		if got := must(s.Coverage(t.Context(), first[1].Partition)); got.String() != sinks.Prefix(2).String() {
+			t.Errorf("after another commit, the idle table covers %v", got)
 		}
 	})
 }
