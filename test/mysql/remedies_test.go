@@ -14,10 +14,11 @@ import (
 
 // remedy is what one message tells the user to do. Advice to accept a loss or a finding is no remedy.
 type remedy struct {
+	retype      string // a command, which precedes the edits
 	valueOption string // a line for decode.value
 	override    string // an element of the sink's overrides
 	sql         string // for the Postgres replica
-	command     string
+	apply       string // a command, which follows them
 }
 
 var (
@@ -27,7 +28,7 @@ var (
 	printedOverride = regexp.MustCompile("`overrides: \\[(.*?)\\]`")
 	printedSQL      = regexp.MustCompile("`(ALTER TABLE .*?)`")
 	printedApply    = regexp.MustCompile("`(twgd apply.*?)`")
-	printedRetype   = regexp.MustCompile(`command=(twgd columns retype .*)`)
+	printedRetype   = regexp.MustCompile("(?:command=|`)(twgd columns retype -c [^`\n]*)")
 )
 
 // remediesIn returns the distinct remedies in twgd's output.
@@ -43,9 +44,9 @@ func remediesIn(printed string) (remedies []remedy) {
 			}
 			return ""
 		}
-		r := remedy{valueOption: find(printedOption), override: find(printedOverride), sql: find(printedSQL), command: find(printedRetype)}
+		r := remedy{valueOption: find(printedOption), override: find(printedOverride), sql: find(printedSQL), retype: find(printedRetype)}
 		if r.valueOption != "" || r.override != "" {
-			r.command = find(printedApply) + " --yes"
+			r.apply = find(printedApply) + " --yes"
 		}
 		if r != (remedy{}) && !slices.Contains(remedies, r) {
 			remedies = append(remedies, r)
@@ -91,9 +92,12 @@ func (r *replica) loadAndRepair(t *testing.T) {
 		}
 		for _, m := range remedies {
 			t.Logf("%s follows %+v", r.name, m)
+			if m.retype != "" {
+				r.succeeds(t, m.retype)
+			}
 			r.edit(t, m)
-			if m.command != "" {
-				r.succeeds(t, m.command)
+			if m.apply != "" {
+				r.succeeds(t, m.apply)
 			}
 		}
 		followed = append(followed, remedies...)
