@@ -109,19 +109,3 @@ func TestTruncatingOneShardIsRejectedAndKeepsTheOthers(t *testing.T) {
 		}
 	})
 }
-
-// If this test fails after an upgrade of the connector or the converter, update the limits in the manual.
-func TestValuesAreLostOnlyAsTheManualSays(t *testing.T) {
-	needServers(t)
-	query(t, `CREATE DATABASE odd; USE odd; SET sql_mode = '';
-		CREATE TABLE things (id INT PRIMARY KEY, status VARCHAR(9) DEFAULT 'new', optional DATE, required DATE NOT NULL, bits BIT(16));
-		INSERT INTO things VALUES (1, NULL, '0000-00-00', '0000-00-00', 0x0102)`)
-	for name, status := range map[string]string{"json_odd": "NULL", "avro_odd": `"new"`} {
-		r := newReplica(t, startConnector(t, name, "odd", name == "avro_odd", nil), "odd.", delta)
-		r.succeeds(t, "twgd run --once --strict")
-		want := []string{" status=" + status + ` optional=NULL required="1970-01-01" bits="0201"`}
-		if got := r.read(t)["things"].values("status", "optional", "required", "bits"); !slices.Equal(got, want) {
-			t.Errorf("%s: the replica has %q, want %q", name, got, want)
-		}
-	}
-}

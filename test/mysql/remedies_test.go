@@ -19,6 +19,7 @@ type remedy struct {
 	override    string // an element of the sink's overrides
 	sql         string // for the Postgres replica
 	apply       string // a command, which follows them
+	audit       string // a command, which ends the finding
 }
 
 var (
@@ -28,6 +29,7 @@ var (
 	printedOverride = regexp.MustCompile("`overrides: \\[(.*?)\\]`")
 	printedSQL      = regexp.MustCompile("`(ALTER TABLE .*?)`")
 	printedApply    = regexp.MustCompile("`(twgd apply.*?)`")
+	printedAudit    = regexp.MustCompile("and then `(twgd audit.*?)`")
 	printedRetype   = regexp.MustCompile("(?:command=|`)(twgd columns retype -c [^`\n]*)")
 )
 
@@ -46,7 +48,7 @@ func remediesIn(printed string) (remedies []remedy) {
 		}
 		r := remedy{valueOption: find(printedOption), override: find(printedOverride), sql: find(printedSQL), retype: find(printedRetype)}
 		if r.valueOption != "" || r.override != "" {
-			r.apply = find(printedApply) + " --yes"
+			r.apply, r.audit = find(printedApply)+" --yes", find(printedAudit)
 		}
 		if r != (remedy{}) && !slices.Contains(remedies, r) {
 			remedies = append(remedies, r)
@@ -91,13 +93,16 @@ func (r *replica) loadAndRepair(t *testing.T) {
 			return
 		}
 		for _, m := range remedies {
-			t.Logf("%s follows %+v", r.name, m)
+			t.Logf("%s follows: %s", r.name, strings.TrimSpace(strings.Join([]string{m.retype, m.valueOption, m.override, m.sql, m.apply}, " ")))
 			if m.retype != "" {
 				r.succeeds(t, m.retype)
 			}
 			r.edit(t, m)
 			if m.apply != "" {
 				r.succeeds(t, m.apply)
+			}
+			if m.audit != "" {
+				r.shell(t, m.audit) // it can fail because of another table, whose remedy is still to come
 			}
 		}
 		followed = append(followed, remedies...)

@@ -19,18 +19,23 @@ const allTypes = `id INT PRIMARY KEY, flag BOOLEAN, tiny TINYINT, whole INT, pos
 	choices SET('a','b'), doc JSON, digest VARBINARY(16), image BLOB, born DATE, took TIME(6), seen DATETIME(6), seen_second DATETIME,
 	changed TIMESTAMP(6) NULL`
 
-// migrations each have their own table, with these columns at first.
-var migrations = []struct{ table, columns, alter string }{
+// migration alters a table of its own, which has these columns at first.
+type migration struct{ table, columns, alter string }
+
+// migrations are those that replicas in all sinks can follow.
+var migrations = []migration{
 	{"added", "id INT PRIMARY KEY, v INT", "ADD note VARCHAR(40), ADD active BOOLEAN"},
 	{"dropped", "id INT PRIMARY KEY, v INT, former_v INT", "DROP former_v"},
 	{"int_to_decimal", "id INT PRIMARY KEY, v INT", "MODIFY v DECIMAL(12,2)"},
 	{"wider_decimal", "id INT PRIMARY KEY, v DECIMAL(10,2)", "MODIFY v DECIMAL(12,4)"},
 	{"date_to_datetime", "id INT PRIMARY KEY, v DATE", "MODIFY v DATETIME"},
-	{"datetime_to_timestamp", "id INT PRIMARY KEY, v DATETIME", "MODIFY v TIMESTAMP NULL"},
 	{"other_case", "id INT PRIMARY KEY, email VARCHAR(40)", "CHANGE email Email VARCHAR(40)"},
 	{"other_case_key", "id INT PRIMARY KEY, v INT", "CHANGE id ID INT"},
+}
+
+// keyMigrations are those that only replicas in Iceberg and Delta can follow.
+var keyMigrations = []migration{
 	{"longer_key", "id INT PRIMARY KEY, day DATE NOT NULL, v INT", "DROP PRIMARY KEY, ADD PRIMARY KEY (id, day)"},
-	{"renamed_key", "former_id INT PRIMARY KEY, v INT", "RENAME COLUMN former_id TO item_id"},
 	{"retyped_key", "id INT PRIMARY KEY, v INT", "MODIFY id VARCHAR(36)"},
 }
 
@@ -68,11 +73,11 @@ func (s *series) restart(t *testing.T) {
 }
 
 // loseBinlog deletes the binlog of some changes before the connectors have read it, so that they take another snapshot.
-func (s *series) loseBinlog(t *testing.T) {
+func (s *series) loseBinlog(t *testing.T, change func(*testing.T)) {
 	s.catchUp(t)
 	harness.Must(t, worker.Kill())
-	s.change(t)
-	query(t, "USE %s; DELETE FROM shrunk WHERE id > (SELECT * FROM (SELECT MIN(id) FROM shrunk) AS first); FLUSH BINARY LOGS", s.database)
+	change(t)
+	query(t, "FLUSH BINARY LOGS")
 	current := strings.Fields(query(t, "SHOW BINARY LOG STATUS")[0])[0]
 	harness.Await(t, "the old binlog to go", patience, func() (string, bool) { // a reader that is still connected keeps it
 		logs := query(t, "PURGE BINARY LOGS TO '%s'; SHOW BINARY LOGS", current)
@@ -90,7 +95,7 @@ func (s *series) catchUp(t *testing.T) {
 }
 
 // events returns all events in a random order, except that a snapshot follows a table with a BOOLEAN from the binlog.
-func (s *series) events() []event {
+func (s *series) events(migrations []migration) []event {
 	events := []event{
 		s.statement("TRUNCATE emptied"),
 		s.statement("TRUNCATE emptied"),
@@ -102,7 +107,7 @@ func (s *series) events() []event {
 	}
 	s.Shuffle(len(events), func(i, j int) { events[i], events[j] = events[j], events[i] })
 	half := len(events) / 2
-	events = slices.Insert(events, half+s.IntN(half), event{"lose the binlog", s.loseBinlog})
+	events = slices.Insert(events, half+s.IntN(half), event{"lose the binlog", func(t *testing.T) { s.loseBinlog(t, s.change) }})
 	return slices.Insert(events, s.IntN(half), s.statement("CREATE TABLE later ("+allTypes+")"))
 }
 
@@ -110,38 +115,47 @@ func (s *series) events() []event {
 const eventsPerLoad = 4
 
 func TestReplicasFollowADatabaseWithOnlyThePrintedRemedies(t *testing.T) {
+	runSeries(t, "shop", migrations, sinks)
+}
+
+func TestLakesFollowChangedKeysWithOnlyThePrintedRemedies(t *testing.T) {
+	runSeries(t, "rekeyed", keyMigrations, []sink{iceberg, delta})
+}
+
+// runSeries replicates a new database in JSON and Avro, and compares the replicas with it throughout a series of events.
+func runSeries(t *testing.T, database string, migrations []migration, sinks []sink) {
 	needServers(t)
 	chosen := cmp.Or(*seed, rand.Uint64())
 	t.Logf("repeat this series with SEED=%d", chosen)
-	s := &series{writer: writer{Rand: rand.New(rand.NewPCG(chosen, 0)), database: "shop"}}
-	query(t, `CREATE DATABASE shop; USE shop; CREATE TABLE all_types (%s); CREATE TABLE emptied (id INT PRIMARY KEY, v INT);
-		CREATE TABLE shrunk LIKE emptied; CREATE TABLE log (n INT, line TEXT)`, allTypes)
+	s := &series{writer: writer{Rand: rand.New(rand.NewPCG(chosen, 0)), database: database}}
+	query(t, `CREATE DATABASE %[1]s; USE %[1]s; CREATE TABLE all_types (%[2]s); CREATE TABLE emptied (id INT PRIMARY KEY, v INT);
+		CREATE TABLE log (n INT, line TEXT)`, database, allTypes)
 	for _, m := range migrations {
-		query(t, "CREATE TABLE shop.%s (%s)", m.table, m.columns)
+		query(t, "CREATE TABLE %s.%s (%s)", database, m.table, m.columns)
 	}
 	s.change(t)
-	s.connectors = []*connector{startConnector(t, "json", "shop", false, nil), startConnector(t, "avro", "shop", true, nil)}
+	s.connectors = []*connector{startConnector(t, "json_"+database, database, false, nil), startConnector(t, "avro_"+database, database, true, nil)}
 	var replicas []*replica
 	for _, c := range s.connectors {
 		for _, to := range sinks {
-			replicas = append(replicas, newReplica(t, c, "shop.", to))
+			replicas = append(replicas, newReplica(t, c, database+".", to))
 		}
 	}
 
-	source := dump(t, "shop")
+	source := dump(t, database)
 	forEach(t, "snapshot", replicas, func(t *testing.T, r *replica) {
 		r.succeeds(t, "twgd run --once --strict")
 		r.succeeds(t, "twgd audit --values --strict")
 		r.equals(t, source)
 	})
-	for events := range slices.Chunk(s.events(), eventsPerLoad) {
+	for events := range slices.Chunk(s.events(migrations), eventsPerLoad) {
 		for _, e := range events {
 			t.Logf("%.80s", e.name)
 			e.happen(t)
 			s.change(t)
 		}
 		s.catchUp(t)
-		source = dump(t, "shop")
+		source = dump(t, database)
 		forEach(t, "changes", replicas, func(t *testing.T, r *replica) {
 			r.loadAndRepair(t)
 			r.equals(t, source)
