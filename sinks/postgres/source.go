@@ -107,6 +107,9 @@ func (t *table) columnFor(f column.Field) target {
 	if t.likeJDBC() && !slices.Contains([]string{column.Key, column.Unchanged}, f.Name) {
 		c.sqlType = jdbcTypeFor(f.Type)
 	}
+	if f.Type.Origin == column.Interval && t.isKey(f.Name) { // an interval cannot be a key
+		c.sqlType = homes[column.Time].sqlType
+	}
 	if t.source.column(f.Name) != nil {
 		c.name = f.Name
 	}
@@ -114,4 +117,9 @@ func (t *table) columnFor(f column.Field) target {
 		c.sqlType = own
 	}
 	return c
+}
+
+// isKey reports whether the option key names a field, in any case.
+func (t *table) isKey(field string) bool {
+	return t.latest != nil && slices.ContainsFunc(t.latest.Key, func(name string) bool { return strings.EqualFold(name, field) })
 }

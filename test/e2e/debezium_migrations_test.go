@@ -176,6 +176,16 @@ func TestTimeOfMySQLGetsAnIntervalColumn_Long(t *testing.T) {
 	m.hasTimesOfMySQL()
 }
 
+func TestTimeOfMySQLInAKeyGetsATimeColumn_Long(t *testing.T) {
+	t.Parallel()
+	for _, options := range []map[string]any{nil, {"key": []string{"Took"}, "key_from": "value"}, {"key": []string{"took"}, "key_from": "value"}} {
+		m := layMigrating(t, debeziumDecoding, options)
+		m.Send(mysqlRow(mysqlField{"Took", mysqlTime, "32400500000"}, mysqlID(1)))
+		m.loadCleanly()
+		m.inPostgres("concat_ws(' ', pg_typeof(took), took)", "time without time zone 09:00:00.5")
+	}
+}
+
 func TestPrintedRetypeTurnsATimeColumnIntoAnInterval_Long(t *testing.T) {
 	t.Parallel()
 	m := layMigrating(t, debeziumDecoding, nil)
