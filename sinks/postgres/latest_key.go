@@ -305,7 +305,7 @@ func (x *identifier) appendKey(b []byte, i int) ([]byte, keyFault) {
 	if key, ok := p.envelopeValue(p.at.envelope.key); ok {
 		for _, member := range p.at.envelope.surplus {
 			if !key.At(member).Null() {
-				return b, surplusKey(x.table, p.at.shape, key.Type().Fields[member].Name)
+				return b, surplusKey(x.table, p.at.shape, key, member)
 			}
 		}
 	}

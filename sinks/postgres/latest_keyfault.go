@@ -52,8 +52,13 @@ func shortenedKey(c found, field string) keyFault {
 	return keyFault{fault: contract(c.name, keyed.ShortenedDetail), advice: keyed.ShortenedAdvice(field), lasting: true}
 }
 
-// surplusKey is the fault of a key with a field that the primary key lacks.
-func surplusKey(t *table, s *column.Shape, field string) keyFault {
+// surplusKey is the fault of a key with a member that the primary key lacks.
+func surplusKey(t *table, s *column.Shape, key column.Value, member int) keyFault {
+	field := key.Type().Fields[member].Name
+	unfilled := slices.IndexFunc(t.key, func(c found) bool {
+		i := keyed.FieldFor(key.Type().Fields, c.name)
+		return i == noField || key.At(i).Null()
+	})
 	f := keyFault{fault: contract("", "the record key has a field that does not fit the table's primary key; set key to the fields that identify a row")}
 	switch {
 	case field == column.Extra:
@@ -61,10 +66,14 @@ func surplusKey(t *table, s *column.Shape, field string) keyFault {
 		f.advice = "a field of the record keys has changed its type; declare it under decode.key.columns in a new stream, or set key with key_from: value"
 	case slices.ContainsFunc(t.key, func(c found) bool { return keyed.FieldFor(keyed.KeyMembers(s), c.name) == noField }):
 		f.advice = otherKeyFields(t, s)
+	case unfilled >= 0:
+		f.advice = fmt.Sprintf("the record keys have the field %q instead of %s; if the source has renamed a key column, rename it in this table too, "+
+			"as in `ALTER TABLE %s RENAME COLUMN %s TO %s`, and have the source send all rows again",
+			field, t.key[unfilled].name, t.name.sql(), quote(t.key[unfilled].name), quote(t.columnNames([]string{field})[0]))
+		f.certain = keyed.FieldFor(s.Fields, field) != noField
 	default:
-		f.advice = fmt.Sprintf("the record keys have the field %q, which the primary key (%s) lacks; if the source has renamed a key column, "+
-			"rename it in this table too; otherwise add that column to the primary key, as in `%[3]s`, or set key: [%[2]s] if that still identifies a row",
-			field, t.keyList(), t.extendKeySQL(field))
+		f.advice = fmt.Sprintf("the record keys have the field %q, which the primary key (%s) lacks; add that column to the primary key, "+
+			"as in `%[3]s`, or set key: [%[2]s] if that still identifies a row", field, t.keyList(), t.extendKeySQL(field))
 		f.certain = keyed.FieldFor(s.Fields, field) != noField
 	}
 	return f

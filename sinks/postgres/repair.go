@@ -13,6 +13,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/table/shortname"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 )
 
 var (
@@ -436,8 +437,18 @@ func (d *diagnosis) findDropped() {
 		}
 	}
 	if d.hasRows && o.Create && t.owned { // otherwise a field may well have no column
-		d.lacks = append(d.lacks, t.planFor(d.shapes(), true).missing...)
+		d.lacks = append(d.lacks, slices.DeleteFunc(slices.Clone(t.planFor(d.shapes(), true).missing), d.awaitsKey)...)
 	}
+}
+
+// awaitsKey reports whether a column that the table lacks is that of a new field of the record keys. Such records block
+// their topic until the user has changed the primary key, and the column could be in the way of that.
+func (d *diagnosis) awaitsKey(c target) bool {
+	o := d.sink.opts.Latest
+	if o == nil || len(o.Key) > 0 || len(d.table.key) == 0 || d.table.keyedByBytes() {
+		return false
+	}
+	return slices.ContainsFunc(d.shapes(), func(s *column.Shape) bool { return keyed.FieldFor(keyed.KeyMembers(s), c.name) != noField })
 }
 
 // checkViews refuses to retype a column under a view that the sink cannot drop and create again, or while

@@ -65,17 +65,26 @@ func TestThePrintedStepsGiveOneTableTheSourcesWiderKey_Long(t *testing.T) {
 	r.have("orders", "name", "d")
 }
 
-func TestThePlanRefusesAKeyWhoseColumnWasRenamed_Long(t *testing.T) {
+func TestARenamedKeyColumnIsRefusedInLakesAndFollowedInPostgres_Long(t *testing.T) {
 	r := newTablesPerTopic(t)
 	r.Send(keyedRecord(`{"id":1}`, `{"op":"c","after":{"id":1,"name":"a"}}`))
 	r.loadCleanly()
 	r.Send(keyedRecord(`{"item_id":2}`, `{"op":"c","after":{"item_id":2,"name":"b"}}`))
-	r.twgd(1, "run --once")
+	printed := r.twgd(1, "run --once")
 	r.override("overrides: [{match: orders, key: [item_id], key_from: value}]")
 	if out := r.twgd(5, "apply --yes --allow-loss"); strings.Count(out, "no value for key column item_id; all records in raw must have the key's columns") < 2 {
 		t.Errorf("the cause is missing for Iceberg or Delta:\n%s", out)
 	}
 	r.have("orders", "name", "a")
+
+	r.node.Streams[0].Sinks = r.node.Streams[0].Sinks[2:]
+	r.twgd(0, "audit --values")
+	harness.Exec(t, r.dsn, r.quoted(printed, "ALTER TABLE"))
+	r.Send(keyedRecord(`{"item_id":1}`, `{"op":"r","after":{"item_id":1,"name":"a"}}`))
+	r.loadCleanly()
+	if rows := harness.Query[string](t, r.dsn, "SELECT concat(item_id, name) FROM orders ORDER BY 1"); strings.Join(rows, " ") != "1a 2b" {
+		t.Errorf("Postgres has %q", rows)
+	}
 }
 
 func TestThePrintedStepsFollowAKeyThatHasBecomeText_Long(t *testing.T) {
