@@ -3,7 +3,7 @@ package schema
 import (
 	"slices"
 
-	planner "github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/change/remedy"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/table/infer"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
@@ -36,7 +36,7 @@ func (d *BatchDecoder) advise(name string) {
 	case !d.declares(name):
 		wider := TypeName(holding(f.Type, extraValues(d.batch, name)))
 		d.Log.Info("another type would hold the misfits of a column; run the command, or declare the type for all topics and run `twgd apply`",
-			"topic", d.lacks.topic.Topic, "column", name, "type", wider, "command", planner.RetypeCommand(d.Stream, d.lacks.topic.Topic, name, wider))
+			"topic", d.lacks.topic.Topic, "column", name, "type", wider, "command", remedy.RetypeCommand(d.Stream, d.lacks.topic.Topic, name, wider))
 	}
 }
 

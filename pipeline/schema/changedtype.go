@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	planner "github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/change/remedy"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 )
 
@@ -63,7 +63,7 @@ func (d *BatchDecoder) warnChangedTypes(t *topic, values *column.Batch) {
 			d.warn(t, changedTypeWarning, "field", describeChange(c.Misfit))
 			continue
 		}
-		command := planner.RetypeCommand(d.Stream, d.lacks.topic.Topic, name, TypeName(c.common))
+		command := remedy.RetypeCommand(d.Stream, d.lacks.topic.Topic, name, TypeName(c.common))
 		d.warn(t, changedTypeWarning+"; the command gives the column a type that holds them", "field", describeChange(c.Misfit), "command", command)
 	}
 }

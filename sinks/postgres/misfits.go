@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/change/remedy"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -121,7 +121,7 @@ func (s *Sink) tellSpans(t *table, fields []sinks.Misfit) {
 	s.mu.Unlock()
 	for _, f := range fields {
 		s.opts.Log.Warn("a time column cannot hold times outside a day; the command changes it to interval", "table", t.name.String(),
-			"field", f.Field, "command", change.RetypeCommand(s.opts.Stream, f.Topic, f.Field, column.Interval), "event", true)
+			"field", f.Field, "command", remedy.RetypeCommand(s.opts.Stream, f.Topic, f.Field, column.Interval), "event", true)
 	}
 }
 

@@ -53,9 +53,9 @@ func sqlTypeFor(t column.Type) string {
 
 const intervalType = "interval"
 
-// isAddedType reports whether twgd adds columns of an SQL type.
-func isAddedType(sqlType string) bool {
-	return sqlType == intervalType || slices.ContainsFunc(homes[:], func(h home) bool { return h.sqlType == sqlType })
+// isHome reports whether twgd adds columns of an SQL type for all values of a kind.
+func isHome(sqlType string) bool {
+	return slices.ContainsFunc(homes[:], func(h home) bool { return h.sqlType == sqlType })
 }
 
 func (f *found) required() bool   { return f.notNull || f.typ.notNull }
@@ -99,7 +99,7 @@ type plan struct {
 // spills reports whether a value that does not fit c goes to column.Extra. Otherwise its row is rejected.
 // A column that is narrower than those twgd creates is a constraint that its designer wants enforced.
 func (p *plan) spills(c *found, m mismatch) bool {
-	return p.extra != nil && !c.required() && (m == wrongKind || isAddedType(c.sqlType))
+	return p.extra != nil && !c.required() && (m == wrongKind || isHome(c.sqlType) || c.usualInterval)
 }
 
 // places says where the fields of one shape go.
@@ -276,6 +276,7 @@ func (p *planner) connect(at *places, k int) {
 	}
 	t := at.shape.Fields[from.field].Type
 	p.plan.mapped[k] = true
+	c.usualInterval = c.sqlType == intervalType && t.Origin == column.Interval
 	from.direct, from.document = c.native(t.Kind) && !c.typ.limited(), newDocument(t, c.typ.format)
 	if !from.direct || c.required() || p.plan.keepsDefaults && c.hasDefault() {
 		at.checked = append(at.checked, k)

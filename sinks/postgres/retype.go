@@ -144,7 +144,8 @@ func suitsType(sqlType string, t column.Type) bool {
 }
 
 func (c retyping) managed() bool {
-	return isAddedType(c.column.sqlType) && !c.column.notNull && !c.column.filled
+	addedInterval := c.column.sqlType == intervalType && c.table.source.column(c.field) == nil && !c.table.likeJDBC()
+	return (isHome(c.column.sqlType) || addedInterval) && !c.column.notNull && !c.column.filled
 }
 
 // castSQL converts through text, which fails where a direct cast would round.

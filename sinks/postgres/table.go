@@ -570,6 +570,8 @@ type found struct {
 	added     bool // by the sink, for a field
 	inKey     bool // of a table of latest rows
 	typ       valueType
+
+	usualInterval bool // in a plan: it is the interval column that twgd adds for its field
 }
 
 // fit checks the table's columns. It returns their layout, or what an operator must change.

@@ -174,6 +174,16 @@ func TestTimeOfMySQLGetsAnIntervalColumn_Long(t *testing.T) {
 	m := layMigrating(t, debeziumDecoding, nil)
 	m.Send(timesOfMySQL()...)
 	m.hasTimesOfMySQL()
+
+	m.Send(mysqlRow(mysqlID(4), mysqlField{"took", mysqlVarchar, `"about 5"`}))
+	log := m.twgd(3, "run --once --strict")
+	m.inPostgres("coalesce(_extra ->> 'took', '')", "|||about 5")
+	if advice := m.followAdvice(log); advice != "took text" {
+		t.Errorf("the log advises %q", advice)
+	}
+	m.loadCleanly()
+	m.inPostgres("took", "09:00:00.5|838:59:59|-01:30:00|about 5")
+	m.inLakes(map[string]string{"took": "09:00:00.5|838:59:59|-01:30:00|about 5"})
 }
 
 func TestTimeOfMySQLInAKeyGetsATimeColumn_Long(t *testing.T) {

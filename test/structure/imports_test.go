@@ -15,7 +15,7 @@ const libraries = "internal/** lease dedupset fsm/** backup cluster/** sources/*
 // rules says who may import what, directly or indirectly. The first matching rule applies, and tests are exempt.
 var rules = []struct{ packages, allowed string }{
 	{"internal/format/avrofile internal/table/complete internal/change/refill internal/table/tablecopy internal/table/tabledef", "internal/record"},
-	{"internal/events", "internal/text/termtext"},
+	{"internal/events internal/change/remedy", "internal/text/termtext"},
 	{"internal/table/override", "internal/table/topicname"},
 	{"internal/change/filememo", "internal/format/binenc internal/record"},
 	{"internal/table/committer", "internal/process/guard internal/record"},
@@ -30,7 +30,7 @@ var rules = []struct{ packages, allowed string }{
 	{"internal/client/kafkaconn", "internal/config internal/client/httpretry internal/client/oauth internal/client/tlsfiles internal/process/vnet"},
 	{"internal/admin", "internal/process/vnet"},
 	{"internal/client/iceberg/**",
-		"internal/client/iceberg/** internal/client/awsapi internal/client/awskeys internal/client/httpretry internal/client/oauth internal/objstore internal/change/remedy internal/process/scratch internal/client/tlsfiles internal/process/vnet"},
+		"internal/client/iceberg/** internal/client/awsapi internal/client/awskeys internal/client/httpretry internal/client/oauth internal/objstore internal/change/remedy internal/text/termtext internal/process/scratch internal/client/tlsfiles internal/process/vnet"},
 	{"internal/ability", "internal/** sinks pipeline/codec/column"},
 	{"internal/source/cursored", "internal/** sources"},
 	{"internal/source/storedat", "internal/record"},

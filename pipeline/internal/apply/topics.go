@@ -10,6 +10,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/change/remedy"
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/process/guard"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -217,7 +218,7 @@ func (r *rebuilder) describeAdded(ctx context.Context, stored *Reader, f *change
 		lines = append(lines, line)
 		for _, c := range f.Columns {
 			if c.Name == name && c.From != "" && !c.OfKey && len(lines) <= change.MostListed {
-				lines = append(lines, fmt.Sprintf("to change only topic %s, remove the declaration, and run `%s`", c.Topic, change.RetypeCommand(r.Config.Label, c.Topic, name, c.To)))
+				lines = append(lines, fmt.Sprintf("to change only topic %s, remove the declaration, and run `%s`", c.Topic, remedy.RetypeCommand(r.Config.Label, c.Topic, name, c.To)))
 			}
 		}
 	}
