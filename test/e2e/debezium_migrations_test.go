@@ -174,6 +174,26 @@ func TestTimeOfMySQLGetsAnIntervalColumn_Long(t *testing.T) {
 	m := layMigrating(t, debeziumDecoding, nil)
 	m.Send(timesOfMySQL()...)
 	m.hasTimesOfMySQL()
+
+	m.Send(mysqlRow(mysqlID(4), mysqlField{"took", mysqlVarchar, `"about 5"`}))
+	log := m.twgd(3, "run --once --strict")
+	m.inPostgres("coalesce(_extra ->> 'took', '')", "|||about 5")
+	if advice := m.followAdvice(log); advice != "took text" {
+		t.Errorf("the log advises %q", advice)
+	}
+	m.loadCleanly()
+	m.inPostgres("took", "09:00:00.5|838:59:59|-01:30:00|about 5")
+	m.inLakes(map[string]string{"took": "09:00:00.5|838:59:59|-01:30:00|about 5"})
+}
+
+func TestTimeOfMySQLInAKeyGetsATimeColumn_Long(t *testing.T) {
+	t.Parallel()
+	for _, options := range []map[string]any{nil, {"key": []string{"Took"}, "key_from": "value"}, {"key": []string{"took"}, "key_from": "value"}} {
+		m := layMigrating(t, debeziumDecoding, options)
+		m.Send(mysqlRow(mysqlField{"Took", mysqlTime, "32400500000"}, mysqlID(1)))
+		m.loadCleanly()
+		m.inPostgres("concat_ws(' ', pg_typeof(took), took)", "time without time zone 09:00:00.5")
+	}
 }
 
 func TestPrintedRetypeTurnsATimeColumnIntoAnInterval_Long(t *testing.T) {
