@@ -30,6 +30,7 @@ var (
 	printedSQL      = regexp.MustCompile("`(ALTER TABLE .*?)`")
 	printedApply    = regexp.MustCompile("`(twgd apply.*?)`")
 	printedAudit    = regexp.MustCompile("and then `(twgd audit.*?)`")
+	printedCauses   = regexp.MustCompile("`(twgd quarantine causes.*?)`")
 	printedRetype   = regexp.MustCompile("(?:command=|`)(twgd columns retype -c [^`\n]*)")
 )
 
@@ -81,14 +82,19 @@ func (r *replica) edit(t *testing.T, m remedy) {
 func (r *replica) loadAndRepair(t *testing.T) {
 	t.Helper()
 	var followed []remedy
+	var transcript string
 	for {
 		runCode, printed := r.shell(t, "twgd run --once --strict")
 		auditCode, report := r.shell(t, "twgd audit --values --strict")
 		printed += report
+		if m := printedCauses.FindStringSubmatch(report); m != nil {
+			printed += r.succeeds(t, m[1])
+		}
+		transcript += printed
 		remedies := slices.DeleteFunc(remediesIn(printed), func(m remedy) bool { return slices.Contains(followed, m) })
 		if len(remedies) == 0 {
 			if runCode != 0 || auditCode != 0 {
-				t.Fatalf("the run exits with code %d and the audit with %d, and there is no new remedy:\n%s", runCode, auditCode, printed)
+				t.Fatalf("the run exits with code %d and the audit with %d, and there is no new remedy:\n%s", runCode, auditCode, transcript)
 			}
 			return
 		}
