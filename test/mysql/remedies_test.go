@@ -61,6 +61,9 @@ func remediesIn(printed string) (remedies []remedy) {
 // edit makes a remedy's changes to the configuration and to the Postgres tables.
 func (r *replica) edit(t *testing.T, m remedy) {
 	t.Helper()
+	if edit := m.valueOption + m.override + m.sql; edit != "" {
+		t.Logf("%s: %s", r.name, edit)
+	}
 	config := r.config(t) // the first stream has the replicas
 	if m.valueOption != "" && !strings.Contains(config, m.valueOption) {
 		config = strings.Replace(config, "unwrap: debezium", "unwrap: debezium\n        "+m.valueOption, 1)
@@ -76,6 +79,35 @@ func (r *replica) edit(t *testing.T, m remedy) {
 	if m.sql != "" {
 		harness.Exec(t, r.dsn, m.sql)
 	}
+}
+
+// follow makes all edits before it applies them, because an apply does not end while another topic is blocked.
+func (r *replica) follow(t *testing.T, remedies []remedy) {
+	t.Helper()
+	var retypes, applies, audits []string
+	for _, m := range remedies {
+		retypes, applies, audits = append(retypes, m.retype), append(applies, m.apply), append(audits, m.audit)
+	}
+	for _, command := range distinct(retypes) {
+		t.Log(command)
+		r.succeeds(t, command)
+	}
+	for _, m := range remedies {
+		r.edit(t, m)
+	}
+	for _, command := range distinct(applies) { // one with --allow-loss sorts first, and permits all edits
+		t.Log(command)
+		r.succeeds(t, command)
+	}
+	for _, command := range distinct(audits) {
+		r.shell(t, command) // it may find the next thing to repair
+	}
+}
+
+// distinct sorts commands, and removes empty and repeated ones.
+func distinct(commands []string) []string {
+	slices.Sort(commands)
+	return slices.DeleteFunc(slices.Compact(commands), func(command string) bool { return command == "" })
 }
 
 // loadAndRepair loads and audits, and follows the printed remedies until both pass with --strict.
@@ -98,19 +130,7 @@ func (r *replica) loadAndRepair(t *testing.T) {
 			}
 			return
 		}
-		for _, m := range remedies {
-			t.Logf("%s follows: %s", r.name, strings.TrimSpace(strings.Join([]string{m.retype, m.valueOption, m.override, m.sql, m.apply}, " ")))
-			if m.retype != "" {
-				r.succeeds(t, m.retype)
-			}
-			r.edit(t, m)
-			if m.apply != "" {
-				r.succeeds(t, m.apply)
-			}
-			if m.audit != "" {
-				r.shell(t, m.audit) // it can fail because of another table, whose remedy is still to come
-			}
-		}
+		r.follow(t, remedies)
 		followed = append(followed, remedies...)
 	}
 }
