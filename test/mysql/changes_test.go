@@ -97,7 +97,11 @@ func (w *writer) change(t *testing.T) {
 	statements := "USE " + w.database + ";\n"
 	for _, name := range slices.Sorted(maps.Keys(tables)) {
 		columns := tables[name].Columns
-		statements += "BEGIN;\n" + w.insert(name, columns) + w.insert(name, columns) + "COMMIT;\n" + w.insert(name, columns)
+		filled := slices.Clone(columns) // only a value shows that a column has a new type
+		for i := range filled {
+			filled[i].required = true
+		}
+		statements += "BEGIN;\n" + w.insert(name, filled) + w.insert(name, columns) + "COMMIT;\n" + w.insert(name, columns)
 		if tables[name].keyless() {
 			continue
 		}
