@@ -305,7 +305,7 @@ func (x *identifier) appendKey(b []byte, i int) ([]byte, keyFault) {
 	if key, ok := p.envelopeValue(p.at.envelope.key); ok {
 		for _, member := range p.at.envelope.surplus {
 			if !key.At(member).Null() {
-				return b, surplusKey(x.table, p.at.shape, key, member)
+				return b, x.load.sink.surplusKey(x.table, p.at.shape, x.load.topic(i), key, member)
 			}
 		}
 	}

@@ -52,8 +52,9 @@ func shortenedKey(c found, field string) keyFault {
 	return keyFault{fault: contract(c.name, keyed.ShortenedDetail), advice: keyed.ShortenedAdvice(field), lasting: true}
 }
 
-// surplusKey is the fault of a key with a member that the primary key lacks.
-func surplusKey(t *table, s *column.Shape, key column.Value, member int) keyFault {
+// surplusKey is the fault of a key with a member that the primary key lacks. topic is that of its record.
+func (s *Sink) surplusKey(t *table, shape *column.Shape, topic string, key column.Value, member int) keyFault {
+	var next keyed.NewKey
 	field := key.Type().Fields[member].Name
 	unfilled := slices.IndexFunc(t.key, func(c found) bool {
 		i := keyed.FieldFor(key.Type().Fields, c.name)
@@ -63,19 +64,29 @@ func surplusKey(t *table, s *column.Shape, key column.Value, member int) keyFaul
 	switch {
 	case field == column.Extra:
 		f.cause = "a field of the record key has changed its type"
-		f.advice = "a field of the record keys has changed its type; declare it under decode.key.columns in a new stream, or set key with key_from: value"
-	case slices.ContainsFunc(t.key, func(c found) bool { return keyed.FieldFor(keyed.KeyMembers(s), c.name) == noField }):
-		f.advice = otherKeyFields(t, s)
+		f.advice = "a field of the record keys has changed its type"
+		next.Columns = t.keyList()
+		if unfilled >= 0 && keyed.HasOperation(shape) { // some keys of the new type may fit, as "12" fits an integer
+			next.Retyped = t.key[unfilled].name
+			f.lasting = true
+		}
+	case slices.ContainsFunc(t.key, func(c found) bool { return keyed.FieldFor(keyed.KeyMembers(shape), c.name) == noField }):
+		f.advice = otherKeyFields(t, shape)
 	case unfilled >= 0:
 		f.advice = fmt.Sprintf("the record keys have the field %q instead of %s; if the source has renamed a key column, rename it in this table too, "+
 			"as in `ALTER TABLE %s RENAME COLUMN %s TO %s`, and have the source send all rows again",
 			field, t.key[unfilled].name, t.name.sql(), quote(t.key[unfilled].name), quote(t.columnNames([]string{field})[0]))
-		f.certain = keyed.FieldFor(s.Fields, field) != noField
+		f.certain = keyed.FieldFor(shape.Fields, field) != noField
 	default:
-		f.advice = fmt.Sprintf("the record keys have the field %q, which the primary key (%s) lacks; add that column to the primary key, "+
-			"as in `%[3]s`, or set key: [%[2]s] if that still identifies a row", field, t.keyList(), t.extendKeySQL(field))
-		f.certain = keyed.FieldFor(s.Fields, field) != noField
+		f.advice = fmt.Sprintf("the record keys have the field %q, which the primary key (%s) lacks; set key: [%[2]s] if that still identifies a row", field, t.keyList())
+		f.certain = keyed.FieldFor(shape.Fields, field) != noField
+		next = keyed.FieldsOf(key)
 	}
+	name := ""
+	if s.topic != "" {
+		name = s.opts.rename.Apply(topic)
+	}
+	f.advice += next.Advice(s.opts.Stream, topic, name)
 	return f
 }
 
@@ -107,15 +118,6 @@ func otherKeyFields(t *table, s *column.Shape) string {
 	}
 	return fmt.Sprintf("the table's key is (%s), but the record keys have the fields (%s); rename the columns, or set key with key_from: value",
 		t.keyList(), strings.Join(fields, ", "))
-}
-
-// extendKeySQL returns the statement that adds the column of a field to a primary key with PostgreSQL's default name.
-func (t *table) extendKeySQL(field string) string {
-	var key []target
-	for _, name := range append(t.keyNames(), t.columnNames([]string{field})...) {
-		key = append(key, target{name: name})
-	}
-	return fmt.Sprintf("ALTER TABLE %s DROP CONSTRAINT %s, ADD PRIMARY KEY (%s)", t.name.sql(), quote(t.name.table+"_pkey"), columnList(key))
 }
 
 func (t *table) keyList() string { return strings.Join(t.keyNames(), ", ") }

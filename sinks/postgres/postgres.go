@@ -31,6 +31,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/config"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/table/override"
 	"github.com/stream-arrow/twgd/internal/table/topicname"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/keyed"
@@ -66,8 +67,9 @@ type Options struct {
 	// Log gets warnings about the table. It must name the sink itself. nil means slog.Default().
 	Log *slog.Logger
 
-	metadata metacol.Policy
-	rename   *topicname.Rules
+	metadata  metacol.Policy
+	rename    *topicname.Rules
+	overrides *override.Options // nil unless some tables have their own key
 
 	exactCreates   bool // as in sinks.Deps
 	maxConnections int  // as in Config
@@ -265,6 +267,7 @@ type Config struct {
 	Keep             string           `yaml:"keep" reach:"planned" setting:"layout" default:"all" enum:"all|latest" doc:"all appends a row for each record. latest keeps one row per key: a later record replaces it, and a delete removes it."`
 	Key              *[]string        `yaml:"key" reach:"planned" setting:"layout" doc:"Columns that identify a row with keep: latest. Default: the table's primary key; for a new table, all fields of decode.key, or else the bytes of the key."`
 	KeyFrom          string           `yaml:"key_from" reach:"planned" setting:"layout" default:"key" enum:"key|value" doc:"Whether the key columns are filled from the record's key or from its value. value requires key, and either unwrap: debezium or deletes: ignore."`
+	Overrides        *override.Rules  `yaml:"overrides" reach:"planned" setting:"layout" since:"0.7.0" example:"#" doc:"With a table per topic, gives the tables that match a pattern their own key and key_from. The first match applies. This sink refuses partition_by."`
 	Deletes          string           `yaml:"deletes" reach:"planned" setting:"row" default:"apply" enum:"apply|ignore" doc:"Whether tombstones and Debezium's deletes remove the row with keep: latest."`
 	AllowMerges      bool             `yaml:"allow_merges" reach:"new_records" default:"false" example:"#true" doc:"With keep: latest, records with different keys or topics are meant to replace each other's rows, and times in a key may be cut to microseconds. Otherwise the sink counts such rows and warns, or blocks the topic if it can tell in advance."`
 	NUL              string           `yaml:"nul" reach:"planned" setting:"row" default:"reject" enum:"reject|replace" doc:"Handling of the character U+0000 in typed rows, which PostgreSQL cannot store in text or jsonb. reject: reject the record. replace: store U+FFFD instead."`
@@ -297,6 +300,7 @@ func (c *Config) Check(report func(key, found, problem string)) {
 	c.RenameTopic.Check(c.pattern(), report)
 	c.checkSource(report)
 	c.checkKeep(report)
+	c.TableOptions().Rules.Check(c.pattern(), report, c.checkOverride)
 	c.metadata().Check(c.Typed(), report)
 	if c.NUL == "replace" && !c.Typed() {
 		report("nul", "", "replace needs rows: typed; with rows: bytes, value_as: bytea stores any value")
@@ -368,7 +372,7 @@ func (c *Config) New(_ context.Context, d sinks.Deps) (sinks.Sink, error) {
 	if c.KeepsLatest() {
 		keep = (*Latest)(c.latest())
 	}
-	s, err := New(Options{DSN: string(c.DSN), PasswordFile: c.PasswordFile, Table: c.pattern(), rename: c.RenameTopic, Create: c.Create, ReadOnly: d.ReadOnly, ValueAs: as, metadata: c.metadata(), Derived: c.derived, Indexed: d.Indexed,
+	s, err := New(Options{DSN: string(c.DSN), PasswordFile: c.PasswordFile, Table: c.pattern(), rename: c.RenameTopic, overrides: c.keyOverrides(), Create: c.Create, ReadOnly: d.ReadOnly, ValueAs: as, metadata: c.metadata(), Derived: c.derived, Indexed: d.Indexed,
 		Stream: d.Stream, Sink: d.Name, Client: d.Client, StreamID: d.StreamID, Log: d.Log, Latest: keep, NotDurable: d.NotDurable, ReplaceNUL: c.NUL == "replace",
 		exactCreates: d.ExactCreates, maxConnections: c.MaxConnections, bySchema: c.Table == schemaAndTable, sourceTypes: c.NeedsDefinitions(),
 		source: sourceColumns{jdbc: jdbcStyles[c.Columns]}})

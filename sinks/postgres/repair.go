@@ -13,7 +13,6 @@ import (
 	"github.com/stream-arrow/twgd/internal/table/shortname"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
-	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 )
 
 var (
@@ -62,6 +61,7 @@ func (r repairer) diagnose(ctx context.Context, g ability.Goal) (all diagnoses, 
 		byName[s.name].partitions = append(byName[s.name].partitions, p)
 	}
 	for _, d := range all {
+		d.goal.Rekeyed = g.Rekeys(d.partitions)
 		if d.sink.badName != nil {
 			continue
 		}
@@ -342,11 +342,11 @@ func (d *diagnosis) compare() {
 	}
 }
 
-// isNew reports whether a column that the table lacks is newly declared, or comes from an edited query and has never been
-// filled. Its absence is no damage.
+// isNew reports whether a column that the table lacks is newly declared, or has never been filled and comes from an edited
+// query. In a replica, it may also come from records whose new key blocks their topic. Its absence is no damage.
 func (d *diagnosis) isNew(c target) bool {
 	neverFilled := len(d.table.claims) > 0 && d.table.claims[c.name] == unclaimed && !reservedColumn(c.name)
-	if neverFilled && d.goal.Whole && d.goal.Recomputed {
+	if neverFilled && (d.goal.Whole && d.goal.Recomputed || d.sink.KeepsLatest()) {
 		return true
 	}
 	return slices.ContainsFunc(d.goal.Filled, func(field string) bool { return c.name == field || c.name == shortname.Of(field) })
@@ -437,18 +437,8 @@ func (d *diagnosis) findDropped() {
 		}
 	}
 	if d.hasRows && o.Create && t.owned { // otherwise a field may well have no column
-		d.lacks = append(d.lacks, slices.DeleteFunc(slices.Clone(t.planFor(d.shapes(), true).missing), d.awaitsKey)...)
+		d.lacks = append(d.lacks, t.planFor(d.shapes(), true).missing...)
 	}
-}
-
-// awaitsKey reports whether a column that the table lacks is that of a new field of the record keys. Such records block
-// their topic until the user has changed the primary key, and the column could be in the way of that.
-func (d *diagnosis) awaitsKey(c target) bool {
-	o := d.sink.opts.Latest
-	if o == nil || len(o.Key) > 0 || len(d.table.key) == 0 || d.table.keyedByBytes() {
-		return false
-	}
-	return slices.ContainsFunc(d.shapes(), func(s *column.Shape) bool { return keyed.FieldFor(keyed.KeyMembers(s), c.name) != noField })
 }
 
 // checkViews refuses to retype a column under a view that the sink cannot drop and create again, or while

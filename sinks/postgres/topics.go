@@ -126,6 +126,7 @@ func (m *topicTables) sink(topic string) *Sink {
 		s = &Sink{repairer: m.repairer, opts: m.root.opts, target: m.root.target, pool: m.root.pool, accepts: m.root.accepts, topic: topic}
 		s.name, s.badName = s.opts.nameFor(m.root.name, topic)
 		s.opts.source.topic = topic
+		s.opts.Latest = s.opts.latestFor(topic)
 		s.mu.collisions, s.mu.stale = map[collision]bool{}, true
 		m.byTopic[topic] = s
 	}

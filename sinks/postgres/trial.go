@@ -179,6 +179,11 @@ func (all diagnoses) try(ctx context.Context, batches []*sinks.Batch) (rejects [
 			return nil, err
 		}
 		rejects = append(rejects, found...)
+		for _, b := range own {
+			if d.goal.Rekeyed && d.sink.KeepsLatest() {
+				rejects = append(rejects, d.sink.opts.Latest.options().WithoutKey(b)...)
+			}
+		}
 	}
 	return rejects, nil
 }

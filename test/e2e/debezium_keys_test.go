@@ -15,19 +15,15 @@ import (
 // newTablesPerTopic returns replicas whose tables are named after the topic, so that they can have overrides.
 func newTablesPerTopic(t *testing.T) debeziumReplicas {
 	r := newDebeziumReplicas(t, 1)
-	r.set("", "{topic}", map[string]any{"rename_topic": []map[string]string{{"match": ".+", "replace": "orders"}}})
+	r.override("{}")
 	return r
 }
 
-// override sets the overrides of the sinks that have that option, from a line of YAML.
+// override gives all sinks the overrides in a line of YAML.
 func (r debeziumReplicas) override(line string) {
-	var options map[string]any
+	options := map[string]any{"rename_topic": []map[string]string{{"match": ".+", "replace": "orders"}}}
 	harness.Must(r, yaml.Unmarshal([]byte(line), &options))
-	for _, sink := range r.node.Streams[0].Sinks {
-		for _, kind := range sink.Other {
-			kind.(map[string]any)["overrides"] = options["overrides"]
-		}
-	}
+	r.set("", "{topic}", options)
 }
 
 // quoted returns the last text in backquotes that begins with some words.
@@ -40,6 +36,15 @@ func (r debeziumReplicas) quoted(printed, words string) string {
 	return strings.Trim(found[len(found)-1], "`")
 }
 
+// refuses expects an apply to be refused for each sink, because records would lose their rows for a cause.
+func (r debeziumReplicas) refuses(cause string) {
+	r.Helper()
+	printed := r.twgd(5, "apply --yes")
+	if strings.Count(printed, cause) < 3 || strings.Count(printed, "do not fit the new key lose their rows") < 3 || strings.Contains(printed, "missing or corrupt") {
+		r.Errorf("the plan does not give %q as the only cause for each sink:\n%s", cause, printed)
+	}
+}
+
 func TestThePrintedStepsGiveOneTableTheSourcesWiderKey_Long(t *testing.T) {
 	r := newTablesPerTopic(t)
 	r.Send(keyedRecord(`{"id":1}`, `{"op":"c","after":{"id":1,"day":1,"name":"a"}}`),
@@ -47,57 +52,54 @@ func TestThePrintedStepsGiveOneTableTheSourcesWiderKey_Long(t *testing.T) {
 		keyedRecord(`{"id":1}`, `{"op":"u","before":{"id":1,"day":1},"after":{"id":1,"day":2,"name":"c"}}`),
 		keyedRecord(`{"id":2}`, `{"op":"d","before":{"id":2,"day":1}}`))
 	r.loadCleanly()
-	r.Send(keyedRecord(`{"id":1,"day":3}`, `{"op":"c","after":{"id":1,"day":3,"name":"d"}}`))
+	r.Send(keyedRecord(`{"id":3}`, `{"op":"c","after":{"id":3,"day":1,"name":"b"}}`), // which is blocked together with the next one
+		keyedRecord(`{"id":1,"day":3}`, `{"op":"c","after":{"id":1,"day":3,"name":"d"}}`))
 	printed := r.twgd(1, "run --once")
-	harness.Exec(t, r.dsn, r.quoted(printed, "ALTER TABLE"))
 
 	r.override("overrides: [{match: orders, key: [id, day]}]")
-	if plan := r.twgd(5, "plan --check"); !strings.Contains(plan, "no value for key column day; its value has the key's columns, so set key_from: value") {
-		t.Errorf("the plan does not foresee the failure:\n%s", plan)
-	}
+	r.refuses("no value for key column day; the record's value has it, so set key_from: value")
 	r.override(r.quoted(printed, "overrides"))
 	r.follow(printed, "apply")
 	r.loadCleanly()
-	r.have("orders", "name", "c d")
+	r.have("orders", "name", "b c d")
 
 	r.Send(keyedRecord(`{"id":1,"day":2}`, `{"op":"d","before":{"id":1,"day":2}}`), harness.Record{Key: []byte(`{"id":1,"day":2}`)})
 	r.loadCleanly()
-	r.have("orders", "name", "d")
+	r.have("orders", "name", "b d")
 }
 
-func TestARenamedKeyColumnIsRefusedInLakesAndFollowedInPostgres_Long(t *testing.T) {
+func TestARenamedKeyColumnCostsOldRowsInLakesAndIsFollowedInPostgres_Long(t *testing.T) {
 	r := newTablesPerTopic(t)
 	r.Send(keyedRecord(`{"id":1}`, `{"op":"c","after":{"id":1,"name":"a"}}`))
 	r.loadCleanly()
 	r.Send(keyedRecord(`{"item_id":2}`, `{"op":"c","after":{"item_id":2,"name":"b"}}`))
 	printed := r.twgd(1, "run --once")
 	r.override("overrides: [{match: orders, key: [item_id], key_from: value}]")
-	if out := r.twgd(5, "apply --yes --allow-loss"); strings.Count(out, "no value for key column item_id; all records in raw must have the key's columns") < 2 {
-		t.Errorf("the cause is missing for Iceberg or Delta:\n%s", out)
-	}
+	r.refuses("no value for key column item_id, perhaps because the column was renamed")
 	r.have("orders", "name", "a")
 
-	r.node.Streams[0].Sinks = r.node.Streams[0].Sinks[2:]
-	r.twgd(0, "audit --values")
+	delete(r.node.Streams[0].Sinks[2].Postgres.Other, "overrides")
 	harness.Exec(t, r.dsn, r.quoted(printed, "ALTER TABLE"))
+	r.twgd(0, "apply --yes --allow-loss")
+	r.twgd(0, "run --once")
+	r.twgd(0, "quarantine dismiss --all")
 	r.Send(keyedRecord(`{"item_id":1}`, `{"op":"r","after":{"item_id":1,"name":"a"}}`))
 	r.loadCleanly()
-	if rows := harness.Query[string](t, r.dsn, "SELECT concat(item_id, name) FROM orders ORDER BY 1"); strings.Join(rows, " ") != "1a 2b" {
-		t.Errorf("Postgres has %q", rows)
-	}
+	r.have("orders", "name", "a b")
 }
 
 func TestThePrintedStepsFollowAKeyThatHasBecomeText_Long(t *testing.T) {
 	r := newTablesPerTopic(t)
 	r.Send(keyedRecord(`{"id":1}`, `{"op":"c","after":{"id":1,"name":"a"}}`))
 	r.loadCleanly()
-	r.node.Streams[0].Sinks = r.node.Streams[0].Sinks[:2] // Postgres has no overrides
-	r.Send(keyedRecord(`{"id":"x-1"}`, `{"op":"c","after":{"id":"x-1","name":"b"}}`))
+	r.Send(keyedRecord(`{"id":"x-1"}`, `{"op":"c","after":{"id":"x-1","name":"b"}}`), keyedRecord(`{"id":"2"}`, `{"op":"c","after":{"id":"2","name":"d"}}`))
 	printed := r.twgd(1, "run --once", "has changed its type")
 	r.follow(printed, "columns retype")
 	r.override(r.quoted(printed, "overrides"))
 	r.follow(printed, "apply")
 	r.Send(keyedRecord(`{"id":"1"}`, `{"op":"u","before":{"id":"1"},"after":{"id":"1","name":"c"}}`))
 	r.twgd(0, "run --once")
-	r.twgd(0, "audit --values --strict", " 4 rows compared with raw, 0 differences")
+	r.twgd(0, "audit --values --strict", " 9 rows compared with raw, 0 differences")
+	r.have("orders", "id", "1 2 x-1")
+	r.have("orders", "name", "b c d")
 }

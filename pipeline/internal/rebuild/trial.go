@@ -256,6 +256,8 @@ func (t *Trial) askDestination(ctx context.Context) error {
 	return err
 }
 
+const rekeyedLoss = "records that do not fit the new key lose their rows"
+
 // count sums up the outcomes, and asks the destination what depends on the rows that would go.
 func (t *Trial) count(ctx context.Context) error {
 	e := &t.effect
@@ -277,6 +279,9 @@ func (t *Trial) count(ctx context.Context) error {
 			delete(leaving.Except, o.Offset)
 			if o.before > 0 && o.reject != nil {
 				noteReject(e, o.reject)
+			}
+			if o.before > 0 && o.reject != nil && t.Goal.Rekeys([]record.Partition{p}) && !slices.Contains(e.Dependents, rekeyedLoss) {
+				e.Dependents = append(e.Dependents, rekeyedLoss)
 			}
 			if o.before > 0 && o.inherits && !slices.Contains(e.Dependents, inheritedLoss) {
 				e.Dependents = append(e.Dependents, inheritedLoss)

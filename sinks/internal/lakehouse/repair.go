@@ -409,7 +409,7 @@ func inspect(ctx context.Context, repairs []*repair, verify bool) (c ability.Con
 	})
 	c.Notes = editNotes(&c, slices.ContainsFunc(repairs, func(r *repair) bool { return r.shared.Cataloged }))
 	c.Try = func(_ context.Context, rows []*sinks.Batch) ([]sinks.Reject, error) {
-		return tryRows(repairs, rows), tryKeys(repairs, rows)
+		return tryRows(repairs, rows), nil
 	}
 	return c, err
 }

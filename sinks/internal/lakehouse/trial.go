@@ -6,10 +6,9 @@ import (
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/convert"
-	"github.com/stream-arrow/twgd/sinks/internal/upsert"
 )
 
-// tryRows returns the rows that the constraints and the required columns of the tables would reject.
+// tryRows returns the rows that the constraints, the required columns and the new keys of the tables would reject.
 func tryRows(repairs []*repair, batches []*sinks.Batch) (rejects []sinks.Reject) {
 	for _, r := range repairs {
 		if r.survey == nil || r.layout.Schema == nil {
@@ -20,6 +19,9 @@ func tryRows(repairs []*repair, batches []*sinks.Batch) (rejects []sinks.Reject)
 			if b.Values == nil || !slices.Contains(r.partitions, b.Partition) {
 				continue
 			}
+			if r.goal.Rekeys(r.partitions) {
+				rejects = append(rejects, r.table.Options().Latest.WithoutKey(b)...)
+			}
 			found := convert.New(b.Values.Shape(), columns, r.shared.Encoder.Alters).Convert(b).Rejects
 			for offset, detail := range found {
 				rejects = append(rejects, sinks.Reject{Partition: b.Partition, Offset: offset, Reason: sinks.ReasonSink, Detail: detail})
@@ -27,28 +29,6 @@ func tryRows(repairs []*repair, batches []*sinks.Batch) (rejects []sinks.Reject)
 		}
 	}
 	return rejects
-}
-
-// tryKeys returns an error if a table gets another key that some of its records lack.
-func tryKeys(repairs []*repair, batches []*sinks.Batch) error {
-	for _, r := range repairs {
-		if r.survey == nil || r.shared.Keeper == nil {
-			continue
-		}
-		stored, err := upsert.ParseKey(r.survey.Key)
-		if err != nil || upsert.CheckKey(&r.table.Options().Latest, stored) == nil { // the key stays, or the inspection reports it
-			continue
-		}
-		for _, b := range batches {
-			if b.Values == nil || !slices.Contains(r.partitions, b.Partition) {
-				continue
-			}
-			if err := r.shared.Keeper.TryKey(r.table, b); err != nil {
-				return r.table.Failure("change the key of", err)
-			}
-		}
-	}
-	return nil
 }
 
 // editNotes says what an edit means for the readers of a table.

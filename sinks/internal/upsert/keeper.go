@@ -32,7 +32,7 @@ import (
 type Keeper struct {
 	// OverrideName returns the name by which an override matches a topic. It is nil unless each topic has its own table.
 	OverrideName func(topic string) string
-	// Staging means that the tables are replacements, for which no rejects can be accepted.
+	// Staging means that the tables are replacements, whose rebuild judges the rejects.
 	Staging   bool
 	encoder   *tablesink.Encoder
 	optionsOf func(tablesink.Table) *keyed.Options
@@ -198,10 +198,14 @@ func (k *Keeper) keying(o *keyed.Options, stored Key) sinks.Keying {
 func (c *Changes) checkKeys(ctx context.Context) error {
 	k := c.keeper
 	for p, run := range c.runs {
-		if !run.lasting && (c.again || sinks.IsReplay(ctx)) { // these report their rejects
+		if !run.lasting && (c.again || k.Staging || sinks.IsReplay(ctx)) { // these report their rejects
 			continue
 		}
-		advice := run.advice + k.rekeyAdvice(run.keyFault, p.Topic)
+		d, name := k.encoder.Deps, ""
+		if k.OverrideName != nil {
+			name = k.OverrideName(p.Topic)
+		}
+		advice := run.advice + run.newKey.Advice(d.Stream, p.Topic, name)
 		if c.key.isBytes() && !k.encoder.Metadata.ForTable(c.table.Columns().Has).Has(metacol.PartOf(keyed.RecordKey)) {
 			advice = "the keys are not decoded, and the option metadata leaves them out; set decode.key, or metadata: all"
 		} else if !run.blocks(c.fitted || k.keyOf(c.table).known()) {
@@ -210,10 +214,8 @@ func (c *Changes) checkKeys(ctx context.Context) error {
 		if accepted, err := k.accepts(ctx, p); err != nil {
 			return &sinks.Error{Kind: sinks.Retry, Reason: "look up accepted rejects", Err: err}
 		} else if !accepted {
-			if d := k.encoder.Deps; !k.Staging {
-				advice += fmt.Sprintf(" (to reject such records instead, run `twgd sink accept-rejects -c FILE %s/%s --topic %s`)", d.Stream, d.Name, p.Topic)
-			}
-			failure := c.table.Failure("commit to", tablesink.Blocked("%s", advice))
+			failure := c.table.Failure("commit to", tablesink.Blocked("%s", advice+fmt.Sprintf(
+				" (to reject such records instead, run `twgd sink accept-rejects -c FILE %s/%s --topic %s`)", d.Stream, d.Name, p.Topic)))
 			return &sinks.TopicError{Partition: p, Err: &sinks.Error{Kind: sinks.Blocked, Reason: failure.Reason}} // with a cause, validate would cut the advice
 		}
 	}

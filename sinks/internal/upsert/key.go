@@ -104,12 +104,11 @@ func (h *hasher) sum() key {
 
 // keyFault says why a record has no key. The zero value means that it has one.
 type keyFault struct {
-	detail   string
-	advice   string // what to change if all keys are like this one
-	valueKey string // the columns that would fit if they came from the value, or ""
-	retyped  string // a key column that must first get the type of the new keys, or ""
-	certain  bool   // the source table has changed, so later keys will be like this one
-	lasting  bool   // later keys that fit do not make it an exception
+	detail  string
+	advice  string // what to change if all keys are like this one
+	newKey  keyed.NewKey
+	certain bool // the source table has changed, so later keys will be like this one
+	lasting bool // later keys that fit do not make it an exception
 }
 
 var (
@@ -202,14 +201,14 @@ func (r *keyReader) read(h *hasher, b *sinks.Batch, i int) (key, keyFault) {
 }
 
 func (r *keyReader) surplusFault(s *column.Shape, key column.Value, surplus int) keyFault {
-	fields := key.Type().Fields
-	field := fields[surplus].Name
+	field := key.Type().Fields[surplus].Name
 	lacked := slices.IndexFunc(r.fields, func(i int) bool { return i == keyed.NoField || key.At(i).Null() })
 	if field == column.Extra {
-		f := keyFault{detail: "a field of the record key has changed its type", advice: "a field of the record keys has changed its type", valueKey: r.list()}
-		if lacked >= 0 {
-			f.retyped = r.Columns[lacked]
-			f.certain = keyed.FieldFor(valueFields(s), f.retyped) != keyed.NoField
+		f := keyFault{detail: "a field of the record key has changed its type", advice: "a field of the record keys has changed its type"}
+		f.newKey.Columns = r.list()
+		if lacked >= 0 && keyed.HasOperation(s) { // some keys of the new type may fit, as "12" fits an integer
+			f.newKey.Retyped = r.Columns[lacked]
+			f.certain, f.lasting = true, true
 		}
 		return f
 	}
@@ -217,17 +216,12 @@ func (r *keyReader) surplusFault(s *column.Shape, key column.Value, surplus int)
 	if lacked >= 0 {
 		f.advice = fmt.Sprintf("the record keys have the field %q instead of %s, and a table has one key for all its records; "+
 			"restore the source table's key and copy its rows again (with a Postgres source, `twgd source copy`), "+
-			"or name columns that all records have in key, with key_from: value, and run `twgd apply`", field, r.Columns[lacked])
+			"or name columns that all records have in key, with key_from: value, and run `twgd apply`; "+
+			"if the column was renamed, name the new one in that way, add --allow-loss, and have the source send all rows again", field, r.Columns[lacked])
 		return f
 	}
-	var present []string
-	for i := range fields {
-		if fields[i].Name != column.Extra && !key.At(i).Null() {
-			present = append(present, fields[i].Name)
-		}
-	}
 	f.advice = fmt.Sprintf("the record keys have the field %q, which the table's key (%s) lacks; set key: [%[2]s] if that still identifies a row", field, r.list())
-	f.valueKey = strings.Join(present, ", ")
+	f.newKey = keyed.FieldsOf(key)
 	return f
 }
 

@@ -56,7 +56,7 @@ var builtInSinks = map[string]struct {
 }{
 	"parquet": {`to: "file://DIR/out"`, abilities{options: anyOptions + "VolatileChecker Rehearsable TypeTaker", sink: fileSink + "ColumnNamer AccessChecker Digester Typer Cataloger", writer: "Spiller"}},
 	"files":   {`to: "file://DIR/out", format: avro`, abilities{options: anyOptions + "VolatileChecker Rehearsable", sink: fileSink, writer: "Spiller"}},
-	"postgres": {`dsn: "postgres://user:password@HOST/db", table: "TABLE"`, abilities{options: tableOptions + "Relaxable",
+	"postgres": {`dsn: "postgres://user:password@HOST/db", table: "TABLE"`, abilities{options: tableOptions + "Relaxable Overridable",
 		sink: postgresSink + "Truncatable Snapshotter KeyChecker KeyFinder", perTopic: postgresSink + "PerTopic TableNamer"}},
 	"iceberg": {`catalog: {uri: "http://HOST"}, table: "sales.TABLE"`, lakeAbilities.with(" Warner Historian").withOptions(" TableConfigurer")},
 	"delta":   {`to: "file://DIR/out/TABLE"`, lakeAbilities.with(" Warner")},

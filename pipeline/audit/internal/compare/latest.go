@@ -70,11 +70,10 @@ func (c *Comparer) Identify(ctx context.Context, r Record, k sinks.Keying) (id I
 			return id, ofKey
 		}
 	}
-	fromValue := k.FromValue || id.Op != "" && precedesWiderKey(change.Key, k)
 	switch {
-	case fromValue && id.Deleted:
+	case k.FromValue && id.Deleted:
 		id.Row, id.Fields = valueKey(change.before, k)
-	case fromValue:
+	case k.FromValue:
 		id.Row, id.Fields = valueKey(fields, k)
 		if old, _ := valueKey(change.before, k); id.Op == "u" && old != id.Row && id.Row != "" {
 			id.Vacated = old
@@ -88,22 +87,6 @@ func (c *Comparer) Identify(ctx context.Context, r Record, k sinks.Keying) (id I
 	id.Leaves = change.Deleted && !change.Filtered
 	id.Other = otherKey(r, change.Key, id.Leaves, k)
 	return id, err
-}
-
-// precedesWiderKey reports whether a decoded key has only some of the table's key columns, and nothing else. The table's
-// key was then extended after the event was written, and the event's rows have the other columns.
-func precedesWiderKey(key datum.Value, k sinks.Keying) bool {
-	fitting := 0
-	for _, member := range key.Items {
-		if member.Kind == datum.Null {
-			continue
-		}
-		if !slices.ContainsFunc(k.Columns, func(name string) bool { return strings.EqualFold(name, member.Name) }) {
-			return false
-		}
-		fitting++
-	}
-	return fitting > 0 && fitting < len(k.Columns)
 }
 
 // restOfKey returns Identity.Rest, given the decoded key and Identity.Fields.
