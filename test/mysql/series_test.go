@@ -22,7 +22,6 @@ const allTypes = `id INT PRIMARY KEY, flag BOOLEAN, tiny TINYINT, whole INT, pos
 // migration alters a table of its own, which has these columns at first.
 type migration struct{ table, columns, alter string }
 
-// migrations are those that replicas in all sinks can follow.
 var migrations = []migration{
 	{"added", "id INT PRIMARY KEY, v INT", "ADD note VARCHAR(40), ADD active BOOLEAN"},
 	{"dropped", "id INT PRIMARY KEY, v INT, former_v INT", "DROP former_v"},
@@ -31,10 +30,6 @@ var migrations = []migration{
 	{"date_to_datetime", "id INT PRIMARY KEY, v DATE", "MODIFY v DATETIME"},
 	{"other_case", "id INT PRIMARY KEY, email VARCHAR(40)", "CHANGE email Email VARCHAR(40)"},
 	{"other_case_key", "id INT PRIMARY KEY, v INT", "CHANGE id ID INT"},
-}
-
-// keyMigrations are those that only replicas in Iceberg and Delta can follow.
-var keyMigrations = []migration{
 	{"longer_key", "id INT PRIMARY KEY, day DATE NOT NULL, v INT", "DROP PRIMARY KEY, ADD PRIMARY KEY (id, day)"},
 	{"retyped_key", "id INT PRIMARY KEY, v INT", "MODIFY id VARCHAR(36)"},
 }
@@ -95,7 +90,7 @@ func (s *series) catchUp(t *testing.T) {
 }
 
 // events returns all events in a random order, except that a snapshot follows a table with a BOOLEAN from the binlog.
-func (s *series) events(migrations []migration) []event {
+func (s *series) events() []event {
 	events := []event{
 		s.statement("TRUNCATE emptied"),
 		s.statement("TRUNCATE emptied"),
@@ -115,15 +110,7 @@ func (s *series) events(migrations []migration) []event {
 const eventsPerLoad = 4
 
 func TestReplicasFollowADatabaseWithOnlyThePrintedRemedies(t *testing.T) {
-	runSeries(t, "shop", migrations, sinks)
-}
-
-func TestLakesFollowChangedKeysWithOnlyThePrintedRemedies(t *testing.T) {
-	runSeries(t, "rekeyed", keyMigrations, []sink{iceberg, delta})
-}
-
-// runSeries replicates a new database in JSON and Avro, and compares the replicas with it throughout a series of events.
-func runSeries(t *testing.T, database string, migrations []migration, sinks []sink) {
+	const database = "shop"
 	needServers(t)
 	chosen := cmp.Or(*seed, rand.Uint64())
 	t.Logf("repeat this series with SEED=%d", chosen)
@@ -134,7 +121,7 @@ func runSeries(t *testing.T, database string, migrations []migration, sinks []si
 		query(t, "CREATE TABLE %s.%s (%s)", database, m.table, m.columns)
 	}
 	s.change(t)
-	s.connectors = []*connector{startConnector(t, "json_"+database, database, false, nil), startConnector(t, "avro_"+database, database, true, nil)}
+	s.connectors = []*connector{startConnector(t, "json", database, false, nil), startConnector(t, "avro", database, true, nil)}
 	var replicas []*replica
 	for _, c := range s.connectors {
 		for _, to := range sinks {
@@ -148,7 +135,7 @@ func runSeries(t *testing.T, database string, migrations []migration, sinks []si
 		r.succeeds(t, "twgd audit --values --strict")
 		r.equals(t, source)
 	})
-	for events := range slices.Chunk(s.events(migrations), eventsPerLoad) {
+	for events := range slices.Chunk(s.events(), eventsPerLoad) {
 		for _, e := range events {
 			t.Logf("%.80s", e.name)
 			e.happen(t)
