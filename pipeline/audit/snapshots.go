@@ -27,7 +27,7 @@ type sourceTable struct {
 // snapshotFacts is the result for one topic of a replica.
 type snapshotFacts struct {
 	begin        fold.Position // of the topic's latest snapshot
-	complete     bool          // the sink has its last record
+	complete     bool          // the sink has all its records
 	merged       bool          // the topic has several tables, and one of them has records from before its snapshot
 	beyondOption bool          // decode.value.snapshots cannot remove the rows, or has not
 	lacking      int64         // rows that precede the snapshot
@@ -75,11 +75,13 @@ func (p *latestPartition) noteOrigin(id compare.Identity, at fold.Position) {
 	}
 }
 
+// ofTopic returns the table's partitions that belong to a topic.
 func (t *latestTable) ofTopic(topic string) []*latestPartition {
 	return slices.DeleteFunc(slices.Clone(t.partitions), func(p *latestPartition) bool { return p.Partition.Topic != topic })
 }
 
-func (t *latestTable) sourceTable(topic string, name string) *sourceTable {
+// sourceTable returns the state of a topic's table, and creates it on first use.
+func (t *latestTable) sourceTable(topic, name string) *sourceTable {
 	if t.sources[topic] == nil {
 		t.sources[topic] = map[string]*sourceTable{}
 	}
@@ -105,7 +107,7 @@ func (t *latestTable) checkSnapshots(ctx context.Context) error {
 		repeated := false
 		for _, s := range tables {
 			f.begin = laterOf(f.begin, s.begin)
-			f.complete = s.hasEnded()
+			f.complete = s.hasEnded() && !slices.ContainsFunc(partitions, func(p *latestPartition) bool { return p.awaits(s.end) })
 			f.beyondOption = s.alone || t.Decode.Unwrap.ReplacesOnSnapshot
 			repeated = repeated || s.begin.Partition != nil && (expired || precedes(s.earliest, s.begin))
 			if len(tables) > 1 {
@@ -126,6 +128,18 @@ func (t *latestTable) checkSnapshots(ctx context.Context) error {
 // hasEnded reports whether the table's latest snapshot is complete.
 func (s *sourceTable) hasEnded() bool {
 	return s.begin.Partition != nil && s.end.Partition != nil && !precedes(s.end, s.begin)
+}
+
+// awaits reports whether the sink may still get records of the partition that precede a record of any partition.
+func (p *latestPartition) awaits(at fold.Position) bool {
+	pending := p.covered.Missing(record.Span{From: hull(p.covered).From, To: p.Chain.Next})
+	if len(pending) == 0 {
+		return false
+	}
+	if *at.Partition == p.Partition {
+		return pending[0].From < at.Offset
+	}
+	return pending[0].From < p.previous.Offset || p.previous.Timestamp <= at.Timestamp
 }
 
 // precedes is the opposite of Position.After, except that equal timestamps do not order two partitions.
