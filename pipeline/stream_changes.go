@@ -107,7 +107,7 @@ func (s *Stream) notePending(ctx context.Context, o *openStream) (*change.Facts,
 	return f, nil
 }
 
-// warnOfLateSinks logs apply.Config.LateSinkWarning, and stores the doubt about a replica, because a node fills a new
+// warnOfLateSinks logs apply.Reader.LateSinkWarning, and stores the doubt about a replica, because a node fills a new
 // sink without a plan.
 func (s *Stream) warnOfLateSinks(ctx context.Context, o *openStream, f *change.Facts) error {
 	var added []string
@@ -121,7 +121,11 @@ func (s *Stream) warnOfLateSinks(ctx context.Context, o *openStream, f *change.F
 	}
 	r := apply.Reader{Config: s.cfg.forApply(), Bucket: o.bucket, Raw: o.raw}
 	extents, _ := r.Extents(ctx) // the partition's reader reports the error
-	if text := r.Config.LateSinkWarning(extents, added...); text != "" {
+	text, err := r.LateSinkWarning(ctx, extents, added...)
+	if err != nil {
+		return err
+	}
+	if text != "" {
 		s.log.Warn("a new sink may lack older rows", "sinks", added, "reason", text)
 	}
 	return r.DoubtLateReplicas(ctx, extents, added...)

@@ -37,6 +37,7 @@ type Raw interface {
 	Partitions(ctx context.Context) ([]record.Partition, error)
 	Earlier(ctx context.Context, p record.Partition) (record.Partition, bool, error)
 	Head(ctx context.Context, p record.Partition) (sinks.Head, error)
+	Origin(ctx context.Context, p record.Partition) (int64, error)
 	Read(ctx context.Context, p record.Partition, s record.Span, f func(*record.Batch) error) error
 	Written(ctx context.Context, p record.Partition, offset int64) (time.Time, bool, error)
 	Segments(ctx context.Context, p record.Partition) ([]raw.Segment, error)
@@ -308,8 +309,10 @@ func (a *auditor) listRaw(ctx context.Context) error {
 			f.Chain.Damage = []string{err.Error()}
 		case errors.Is(err, objstore.ErrArchived):
 			a.noteArchived(ArchivedRange{Partition: f.Partition, Reason: err.Error()})
-		default:
+		case err != nil:
 			return err
+		default:
+			a.findRouteStart(ctx, f)
 		}
 		return nil
 	})

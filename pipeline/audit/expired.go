@@ -49,7 +49,7 @@ func (a *auditor) countExpired(ctx context.Context) {
 			if h := &f.Sinks[i]; s.readable() && h.unusable == "" && (a.Retains || len(got.counts) > 0) {
 				written := h.Coverage.Clone()
 				written.Union(h.Noted)
-				h.expired = expiredFacts{offsets: written.Within(record.Span{From: h.Deleted.To, To: f.Chain.Genesis}).Len(), err: got.err}
+				h.expired = expiredFacts{offsets: written.Within(record.Span{From: max(h.Deleted.To, f.routeStart), To: f.Chain.Genesis}).Len(), err: got.err}
 				a.checkCounts(ctx, &f, i, got.counts)
 			} else { // a chain can also begin after offset 0 without any retention
 				h.expired.whole = len(got.counts) == 0 && got.err == nil && h.unusable == "" && !sinks.KeepsLatest(a.Sinks[i].Sink)

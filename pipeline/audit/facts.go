@@ -140,6 +140,8 @@ type PartitionFacts struct {
 	restore       restore.Ledger
 	beforeRestore int64 // earlier offsets existed before the latest restore of raw
 
+	routeStart int64 // of a route: its first record ever, before which all offsets belong to other types; otherwise 0
+
 	since       int64     // the first offset that Options.Since selects
 	unreadSince time.Time // see dateUnread
 

@@ -13,6 +13,16 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 )
 
+// findRouteStart sets f.routeStart. After an error, all offsets before the chain count as older than raw.
+func (a *auditor) findRouteStart(ctx context.Context, f *PartitionFacts) {
+	if f.Chain.Genesis == 0 || !split.Of(a.Broker).IsRoute(f.Partition.Topic) {
+		return
+	}
+	if first, err := a.proofs().FirstEver(ctx, f.Partition, a.Raw.Origin); err == nil {
+		f.routeStart = first
+	}
+}
+
 // routedBytes is the memory of the source's records that compareRoutes collects before it compares them.
 const routedBytes = 32 << 20
 

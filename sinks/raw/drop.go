@@ -11,6 +11,11 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 )
 
+// Origin returns the offset with which the chain of p was created in this store. Drop does not change it.
+func (s *Store) Origin(ctx context.Context, p record.Partition) (int64, error) {
+	return s.medium.origin(ctx, s.id(p))
+}
+
 // Boundary returns the greatest offset up to a given one at which the chain of p can begin after a Drop.
 // Only whole segments and files are deleted, and never the newest one.
 func (s *Store) Boundary(ctx context.Context, p record.Partition, offset int64) (int64, error) {

@@ -105,8 +105,8 @@ func (m *files) found(ctx context.Context, id chainID, want func(context.Context
 	return g.First, err
 }
 
-// genesis implements medium. The chain begins later if what was in front was deleted.
-func (m *files) genesis(ctx context.Context, id chainID) (int64, error) {
+// origin implements medium.
+func (m *files) origin(ctx context.Context, id chainID) (int64, error) {
 	b, err := m.bucket.Read(ctx, id.dir+"/_genesis")
 	if errors.Is(err, objstore.ErrNotFound) {
 		return 0, sinks.ErrNoChain
@@ -115,11 +115,17 @@ func (m *files) genesis(ctx context.Context, id chainID) (int64, error) {
 		return 0, fmt.Errorf("reading _genesis of %v: %w", id.partition, err)
 	}
 	g, err := ownGenesis(b, id)
+	return g.First, err
+}
+
+// genesis implements medium. The chain begins later if what was in front was deleted.
+func (m *files) genesis(ctx context.Context, id chainID) (int64, error) {
+	origin, err := m.origin(ctx, id)
 	if err != nil {
 		return 0, err
 	}
 	first, _, err := m.stateOf(ctx, id)
-	return max(g.First, first), err
+	return max(origin, first), err
 }
 
 var errOtherCluster = errors.New("offsets are not valid across clusters")

@@ -89,7 +89,10 @@ func (m *logs) reopen(_ context.Context, c chainID) (writer, sinks.Head, error) 
 
 // genesis implements medium. It returns the offset with which the chain has begun. What was deleted since
 // then only its owner's log says.
-func (m *logs) genesis(ctx context.Context, c chainID) (int64, error) {
+func (m *logs) genesis(ctx context.Context, c chainID) (int64, error) { return m.origin(ctx, c) }
+
+// origin implements medium.
+func (m *logs) origin(ctx context.Context, c chainID) (int64, error) {
 	place, ok := m.owners.find(c.partition)
 	if !ok {
 		if err := m.owners.refresh(ctx, time.Now().Add(-asof.Age(ctx, noteEvery))); err != nil {

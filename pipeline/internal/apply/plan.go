@@ -63,7 +63,9 @@ func (s *Reader) Plan(ctx context.Context, o change.Options) (_ *change.Plan, er
 		if err := a.warnOfUnmasking(ctx, step, derived.Tap(step.Sink)); err != nil {
 			return nil, err
 		}
-		a.warnOfRetention(step)
+		if err := a.warnOfRetention(ctx, step); err != nil {
+			return nil, err
+		}
 		a.warnOfKeys(step)
 		if step.Run == nil {
 			step.Run = func(ctx context.Context) (string, error) { return a.run(ctx, step) }

@@ -9,8 +9,10 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/process/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/table/tabledef"
+	"github.com/stream-arrow/twgd/pipeline/internal/split"
 	"github.com/stream-arrow/twgd/pipeline/internal/unresolved"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -21,24 +23,57 @@ const outdatedRows = "if a key's records are in several partitions, raw may have
 	"and a replica then gets an outdated or deleted row; have the source send such keys again"
 
 // warnOfRetention adds a warning to a step that fills a new sink, or that repairs a replica.
-func (a *executor) warnOfRetention(step *change.Step) {
+func (a *executor) warnOfRetention(ctx context.Context, step *change.Step) (err error) {
 	if step.Kind != change.Fill && step.Kind != change.Rewrite {
-		return
+		return nil
 	}
 	var text string
 	switch k := a.sink(step.Sink); {
 	case step.Kind == change.Fill && len(k.Written) == 0, a.facts.IsNew(k):
-		text = a.Config.LateSinkWarning(a.facts.Raw, k.Name)
-	case len(k.Findings)+len(k.Damage) > 0 && a.Config.risksOutdatedRows(a.facts.Raw, k.Name):
-		text = outdatedRows
+		text, err = a.LateSinkWarning(ctx, a.facts.Raw, k.Name)
+	case len(k.Findings)+len(k.Damage) > 0:
+		var raw map[record.Partition]record.Span
+		raw, err = a.extendWholeRoutes(ctx, a.facts.Raw)
+		if a.Config.risksOutdatedRows(raw, k.Name) {
+			text = outdatedRows
+		}
 	}
 	if text != "" {
 		step.Warn(text)
 	}
+	return err
+}
+
+// extendWholeRoutes returns a copy of raw's extents in which the routes that have lost nothing begin at offset 0.
+func (s *Reader) extendWholeRoutes(ctx context.Context, raw map[record.Partition]record.Span) (map[record.Partition]record.Span, error) {
+	if !s.Config.Retains {
+		return raw, nil
+	}
+	rule := split.Of(s.Config.Source)
+	routes := slices.DeleteFunc(slices.Collect(maps.Keys(raw)), func(p record.Partition) bool { return !rule.IsRoute(p.Topic) })
+	extended := maps.Clone(raw)
+	err := guard.Metered(ctx, guard.Requests, routes, func(ctx context.Context, p record.Partition) (record.Span, error) {
+		return s.deletedBefore(ctx, p, raw[p].From)
+	}, func(p record.Partition, deleted record.Span) error {
+		if deleted.Empty() {
+			extended[p] = record.Span{To: raw[p].To}
+		}
+		return nil
+	})
+	return extended, err
 }
 
 // LateSinkWarning describes what the sinks lack that are added while raw has these offsets, or returns "".
-func (s *Config) LateSinkWarning(raw map[record.Partition]record.Span, added ...string) string {
+func (s *Reader) LateSinkWarning(ctx context.Context, raw map[record.Partition]record.Span, added ...string) (string, error) {
+	raw, err := s.extendWholeRoutes(ctx, raw)
+	if err != nil {
+		return "", err
+	}
+	return s.Config.lateSinkWarning(raw, added...), nil
+}
+
+// lateSinkWarning takes every offset before an extent for deleted.
+func (s *Config) lateSinkWarning(raw map[record.Partition]record.Span, added ...string) string {
 	text := "a new sink gets no rows for the records that retention has deleted from raw"
 	if s.risksOutdatedRows(raw, added...) {
 		text += "; " + outdatedRows
@@ -105,6 +140,10 @@ func (s *Reader) deletedBefore(ctx context.Context, p record.Partition, end int6
 	if end == 0 {
 		return record.Span{}, nil
 	}
+	if split.Of(s.Config.Source).IsRoute(p.Topic) { // it begins at its first record, after offsets of other types
+		first, err := s.proofs().FirstEver(ctx, p, s.Raw.Origin)
+		return record.Span{From: min(first, end), To: end}, err
+	}
 	starts, err := s.Raw.FirstOffsets(ctx)
 	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 		return record.Span{}, err
@@ -125,7 +164,7 @@ func (s *Reader) deletedBefore(ctx context.Context, p record.Partition, end int6
 func (s *Reader) DoubtLateReplicas(ctx context.Context, raw map[record.Partition]record.Span, added ...string) error {
 	var found []change.Finding
 	for _, c := range s.Config.Sinks {
-		if !slices.Contains(added, c.Name) || !sinks.KeepsLatest(c.Options) || s.Config.LateSinkWarning(raw, c.Name) == "" {
+		if !slices.Contains(added, c.Name) || !sinks.KeepsLatest(c.Options) || s.Config.lateSinkWarning(raw, c.Name) == "" {
 			continue
 		}
 		for _, p := range slices.SortedFunc(maps.Keys(raw), record.Partition.Compare) {

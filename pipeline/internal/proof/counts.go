@@ -37,6 +37,20 @@ func (s Store) Counts(ctx context.Context, p record.Partition) ([]Count, error) 
 	return read[[]Count](ctx, s.Bucket, s.countsKey(p))
 }
 
+// FirstEver returns the first offset that a chain has ever had. origin is raw.Store.Origin, which is not enough: a copy
+// of a raw store creates each chain at the first offset that retention has left.
+func (s Store) FirstEver(ctx context.Context, p record.Partition, origin func(context.Context, record.Partition) (int64, error)) (int64, error) {
+	first, err := origin(ctx, p)
+	if first == 0 || err != nil {
+		return 0, err
+	}
+	counts, err := s.Counts(ctx, p)
+	if len(counts) > 0 {
+		first = min(first, counts[0].From)
+	}
+	return first, err
+}
+
 // AddCount stores the result of Counts with a further count. Only the partition's owner calls it.
 func (s Store) AddCount(ctx context.Context, p record.Partition, all []Count, c Count) error {
 	if n := len(all); n >= separateCounts && all[n-1].continuedBy(c) {

@@ -288,6 +288,47 @@ func TestOldRowsOfEachTypeAreDeleted_Slow(t *testing.T) {
 	l.hasRows(map[string]int64{"orders": 0, "orders.idle": 0, "orders.busy": 1})
 }
 
+func TestOffsetsBeforeTheFirstRecordOfATypeAreNotLostToRetention_Slow(t *testing.T) {
+	l := newSplitLab(t)
+	l.raw = ", retain: 90d"
+	l.send("a", "a", "a", "b", "b", "a")
+	l.run(exit.Done, "run --once")
+	l.must(os.RemoveAll(filepath.Join(l.dir, "lake/orders.b")))
+	out := l.run(exit.Done, "apply --yes", "2 rows rewritten")
+	l.run(exit.Done, "wait orders/lake --through now --timeout 0s", "is complete through")
+	out += l.run(exit.Done, "audit --values --strict")
+	l.addSink()
+	out += l.run(exit.Done, "apply --yes")
+	for _, text := range []string{"is older than raw", "no longer in raw", "retention has deleted"} {
+		if strings.Contains(out, text) {
+			t.Errorf("raw has deleted nothing, but the output has %q:\n%s", text, out)
+		}
+	}
+}
+
+func (l *splitLab) addSink() {
+	l.rest = strings.TrimSuffix(l.rest, "]") + `, {name: late, delta: {to: "file://DIR/late/{topic}"}}]`
+}
+
+func TestRecordsOfATypeThatRetentionHasDeletedAreReportedAsLost_Slow(t *testing.T) {
+	l := newSplitLab(t)
+	l.raw = ", retain: 1ms"
+	l.send("a", "a", "a", "b")
+	l.until("raw has deleted the first record of the later type", func() bool {
+		l.send("b")
+		l.run(exit.Done, "run --once")
+		chains := decode[[]chainInfo](l.lab, exit.Done, "raw", "ls", "-c", l.file)
+		return slices.ContainsFunc(chains, func(c chainInfo) bool { return c.Topic == "orders.b" && c.Genesis > 3 })
+	})
+	l.raw = ", retain: 90d"
+	l.run(exit.Done, "audit --values", "is older than raw", "no longer in raw")
+	l.must(os.RemoveAll(filepath.Join(l.dir, "lake/orders.b")))
+	l.run(exit.Audit, "apply --yes", "older than raw")
+	l.run(exit.Audit, "wait orders/lake --through now --timeout 0s", "at offsets [3, ", "of orders.b/0")
+	l.addSink()
+	l.run(exit.Audit, "plan --check", "retention has deleted")
+}
+
 func TestQueryForSomeTopicsAppliesToATypeThatAppearsLater_Slow(t *testing.T) {
 	l := newSplitLab(t)
 	l.rest = `tables: [{name: masked, topics: '^orders\.user', sql: "select * replace if exists (md5(email) as email) from orders"}]
