@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/process/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/text/plural"
@@ -33,6 +35,8 @@ type expiredFacts struct {
 	left      leftRow // zero if there is none
 	unlocated bool    // the offsets of some erased rows are unknown
 	partial   bool    // some offsets older than raw have no applicable count
+
+	uncounted record.Span // the rest of a count whose first rows the sink has deleted on purpose
 }
 
 func (a *auditor) countExpired(ctx context.Context) {
@@ -81,10 +85,25 @@ func (a *auditor) checkCounts(ctx context.Context, f *PartitionFacts, i int, sto
 	}
 	h.expired.partial = h.expired.partial || offsetsIn(counts) < h.expired.offsets
 	a.compareCounts(ctx, f, i, counts)
+	if a.readsAll() {
+		h.expired.uncounted = a.partlyDeleted(f, i, stored)
+	}
 	if extended && a.readsAll() {
 		h.expired.err = cmp.Or(h.expired.err, errCountGrew)
 	}
 	h.expired.whole = !extended && h.expired.err == nil && h.expired.counted == offsetsIn(counts) && !sinks.KeepsLatest(a.Sinks[i].Sink)
+}
+
+// partlyDeleted returns the remaining offsets of the count in which the rows of sink i now begin. The number of rows that
+// they should have is unknown.
+func (a *auditor) partlyDeleted(f *PartitionFacts, i int, counts []proof.Count) record.Span {
+	s, first := a.Sinks[i], f.Sinks[i].Deleted.To
+	for _, c := range counts {
+		if c.From < first && first < c.To && c.Rows[s.Name] > 0 && !sinks.KeepsLatest(s.Sink) {
+			return record.Span{From: first, To: min(c.To, f.Chain.Genesis)}
+		}
+	}
+	return record.Span{}
 }
 
 // countedOldRows reports whether the audit has compared sink i with every stored count of a partition that applies to it.
@@ -231,6 +250,7 @@ func (j *judge) expiredRows() {
 			j.note("sink %s lacks %s older than raw, and `twgd forget` has erased up to %d of them", s.Name, plural.Count(missing+erased, "row"), erased)
 		}
 		j.inexactErasures(i)
+		j.uncountedRows(i)
 		for _, f := range j.facts.Partitions {
 			e := f.Sinks[i].expired
 			if e.err != nil {
@@ -244,6 +264,20 @@ func (j *judge) expiredRows() {
 				j.report.Findings[len(j.report.Findings)-1].Count = e.missing
 			}
 		}
+	}
+}
+
+// uncountedRows names the results of partlyDeleted. It is only a note, because a table with retain almost always has such a range.
+func (j *judge) uncountedRows(i int) {
+	var ranges []string
+	for _, f := range j.facts.Partitions {
+		if span := f.Sinks[i].expired.uncounted; !span.Empty() {
+			ranges = append(ranges, fmt.Sprintf("%v of %v", span, f.Partition))
+		}
+	}
+	if len(ranges) > 0 {
+		j.note("not checked: whether sink %s has its rows at offsets %s; raw no longer has them, and they were counted together with rows that have expired",
+			j.facts.Sinks[i].Name, change.FirstNames(ranges))
 	}
 }
 

@@ -2,6 +2,8 @@ package audit
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -9,6 +11,8 @@ import (
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/expiry"
+	"github.com/stream-arrow/twgd/pipeline/internal/proof"
+	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
 // retaining is a table that has the rows from an offset on.
@@ -45,4 +49,30 @@ func TestRowsBelowTheFloorAreNotMissedButCanBeOverdue(t *testing.T) {
 	w.wants("an old row is left", rows, "unaccounted; overdue")
 	w.opt.Sinks[0].Retain = 0
 	w.wants("the option was removed", rows, "accounted")
+}
+
+func TestAuditNamesTheRestOfACountThatHasPartlyExpired(t *testing.T) {
+	const retain = 90 * 24 * time.Hour
+	for floor, want := range map[int64]string{20: "", 30: "[30, 50) of " + part.String(), 50: ""} {
+		w := newWorld(t, "file://"+t.TempDir())
+		table := &retaining{scripted: w.sink, first: floor}
+		table.rows = func(s record.Span) int64 { return rowsIn(max(s.From, floor), s.To) }
+		w.opt.Sinks[0].Sink = table
+		w.opt.Sinks[0].Retain = retain
+		w.opt.Rules.Strict = true
+		w.change(func(s *raw.Store) error { _, err := s.Drop(t.Context(), part, 50); return err })
+		count := proof.Count{Span: record.Span{From: 20, To: 50}, Counted: w.wrote, Rows: map[string]int64{"lake": rowsIn(20, 50)}}
+		w.check(proof.Store{Bucket: w.bucket, Stream: "orders"}.AddCount(t.Context(), part, nil, count))
+		w.check(change.Store{Bucket: w.bucket, Stream: "orders"}.AcceptRetention(t.Context(), "lake", retain))
+		floors := expiry.Store{Bucket: w.bucket, Stream: "orders", Sink: "lake"}
+		w.check(floors.Add(t.Context(), part, expiry.Floor{Offset: floor, Cutoff: time.Now().Add(-retain)}, nil))
+
+		report := w.run(rows)
+		named := slices.ContainsFunc(report.Notes, func(note string) bool {
+			return strings.HasPrefix(note, "not checked: whether sink lake has its rows at offsets "+want)
+		})
+		if named != (want != "") || report.Verdict != Accounted {
+			t.Errorf("with the floor %d, the verdict is %v, the findings are %+v, and the notes are %q", floor, report.Verdict, report.Findings, report.Notes)
+		}
+	}
 }
