@@ -52,6 +52,8 @@ type Goal struct {
 	Obsolete []string
 	// Reshaped means that from or unnest was added or removed.
 	Reshaped bool
+	// Edited, if not nil, reports whether the edit concerns a partition. Other tables are only repaired.
+	Edited func(sinks.Partition) bool
 	// Rekeyed means that keep: latest takes its keys from elsewhere, even if their columns are the same.
 	Rekeyed bool
 	// RekeyedTopics, unless it is empty, limits Rekeyed to the tables of these topics. It is sorted, and set only for a sink
@@ -82,6 +84,11 @@ type Goal struct {
 	// Scratch is raw's bucket, in which a Replacer may store objects below ScratchPrefix.
 	Scratch       objstore.Bucket
 	ScratchPrefix string
+}
+
+// Edits reports whether the edit concerns the table that has these partitions.
+func (g *Goal) Edits(partitions []sinks.Partition) bool {
+	return g.Edited == nil || slices.ContainsFunc(partitions, g.Edited)
 }
 
 // IgnoreQuery removes what an edited query demands, for a table whose rows that edit does not change.

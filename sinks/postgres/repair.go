@@ -405,7 +405,7 @@ func (d *diagnosis) clear(ctx context.Context, ss *session) error {
 // unmarked returns the columns that fields filled before the sink took a query. obsoleteColumns must know them, for
 // this query or a later one.
 func (d *diagnosis) unmarked() (columns []string) {
-	if d.table == nil || !d.table.owned || !d.sink.opts.Derived || !d.goal.Reshaped {
+	if d.table == nil || !d.table.owned || !d.sink.opts.Derived || !d.goal.Reshaped || !d.goal.Edits(d.partitions) {
 		return nil
 	}
 	fields := slices.Clone(d.goal.Obsolete)

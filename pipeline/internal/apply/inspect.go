@@ -140,7 +140,7 @@ func (r *rebuilder) newJob(ctx context.Context, partitions []record.Partition, r
 		Scratch: r.Bucket, ScratchPrefix: j.Stream + "/_rebuild/staged/" + c.Name + "/"}
 	j.Goal.RekeyedTopics = q.RekeyedTopics
 	if q.Narrow && q.ByTable && len(q.Columns)+len(q.Retyped) == 0 {
-		j.Edits = func(p record.Partition) bool { return slices.Contains(q.Topics, p.Topic) }
+		j.Goal.Edited = func(p record.Partition) bool { return slices.Contains(q.Topics, p.Topic) }
 	}
 	j.Expiry = new(rowstate.Expiry)
 	j.Goal.Expired = j.Expiry.Deleting

@@ -44,9 +44,6 @@ type Job struct {
 	MaxRecord    int64
 	Window       int64 // offsets that are read together
 
-	// Edits, if not nil, reports whether the edit concerns a partition. InspectTables examines other tables only for damage.
-	Edits func(record.Partition) bool
-
 	Topic      string             // empty for all topics
 	Tables     []string           // set by Only; nil for all tables
 	Partitions []record.Partition // all partitions of Topic, or else of Tables

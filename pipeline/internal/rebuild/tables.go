@@ -100,7 +100,7 @@ func (j *Job) InspectTables(ctx context.Context, tables []Table, sought []string
 		one.Goal.Whole = false
 		one.Goal.Verify = false
 		one.Goal.Sought = sought
-		if j.Edits != nil && !slices.ContainsFunc(t.Partitions, j.Edits) {
+		if !j.Goal.Edits(t.Partitions) {
 			one.Goal.IgnoreQuery()
 		}
 		found, err := one.inspect(ctx, earlier, openOnce)
