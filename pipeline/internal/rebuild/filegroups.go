@@ -163,7 +163,7 @@ func (g *fileGroup) countOutcomes() {
 			continue
 		}
 		g.count(o.receipt, share{g.partitionRun, o.load})
-		g.result.Rejected += o.load.rejected.Len()
+		g.result.Rejected += o.load.rejected.Difference(g.dismissed).Len()
 		g.result.Removed += o.removed
 		if o.text != "" && len(g.result.Discarded) < change.MostListed {
 			g.result.Discarded = append(g.result.Discarded, o.text)

@@ -25,6 +25,7 @@ type partitionRun struct {
 	first            int64 // where raw begins
 	reasons          rejects.ByReason
 	logged, repaired record.SpanSet // in the reject log, and written since, before this run
+	dismissed        record.SpanSet // logged rejects that an operator has accepted
 	checked, written record.SpanSet // committed by this run, and those logged offsets that got a row
 	empty            record.SpanSet // files that a query has left without rows
 	hidden           record.SpanSet // records that are not for this sink

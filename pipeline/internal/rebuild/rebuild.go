@@ -93,7 +93,7 @@ type Result struct {
 	Sink     string   `json:"sink"`
 	Rows     int64    `json:"rows"`               // that now match raw
 	Repaired int64    `json:"repaired"`           // of those, previously rejected
-	Rejected int64    `json:"rejected"`           // records that have no row
+	Rejected int64    `json:"rejected"`           // records that have no row, unless they were dismissed
 	Removed  int64    `json:"removed"`            // of those, records that had a row
 	Filtered int64    `json:"filtered,omitempty"` // records for which a query yields no row
 	Misfits  int64    `json:"misfits"`            // values that did not reach their column
@@ -209,7 +209,7 @@ func (r *run) begin(ctx context.Context, plans []plan) error {
 	}
 	return guard.Metered(ctx, guard.Requests, plans, func(ctx context.Context, plan plan) (*partitionRun, error) {
 		p := plan.partition
-		repaired, err := r.repairs.Offsets(ctx, r.Name, p)
+		repaired, dismissed, err := r.repairs.Closed(ctx, r.Name, p)
 		if err != nil {
 			return nil, fmt.Errorf("%v: %w", p, err)
 		}
@@ -218,7 +218,7 @@ func (r *run) begin(ctx context.Context, plans []plan) error {
 			return nil, fmt.Errorf("%v: %w", p, err)
 		}
 		return &partitionRun{run: r, p: p, first: plan.first, reasons: rejected[p], logged: rejected[p].All(), repaired: repaired,
-			empty: record.NewSpanSet(plan.empty...), hidden: plan.hidden, orphaned: plan.orphaned, erased: erased}, nil
+			dismissed: dismissed, empty: record.NewSpanSet(plan.empty...), hidden: plan.hidden, orphaned: plan.orphaned, erased: erased}, nil
 	}, func(plan plan, w *partitionRun) error {
 		r.partitions[w.p] = w
 		r.noteRewritten(plan)

@@ -318,7 +318,7 @@ func (t *transaction) commitNew(ctx context.Context) error {
 		return cmp.Or(stop, err)
 	}
 	for _, s := range t.shares {
-		t.result.Rejected += s.rejected.Len()
+		t.result.Rejected += s.rejected.Difference(s.dismissed).Len()
 		t.result.Removed += hadRows(s).Len()
 		t.mayRemove(s.load, hadRows(s).Len()) // a replacement is judged before it is swapped in
 	}
@@ -348,7 +348,8 @@ func (t *transaction) settleRejects(ctx context.Context) error {
 	for i, s := range t.shares {
 		var kept record.SpanSet
 		allowed := t.mayRemove(s.load, stale[i].Len())
-		switch t.result.Rejected += s.rejected.Len() - stale[i].Len(); {
+		t.result.Rejected += s.rejected.Difference(s.dismissed).Difference(stale[i]).Len()
+		switch {
 		case stale[i].Len() == 0:
 		case allowed:
 			if err := t.checkDependents(ctx, s, ability.Leaving{Records: records[i]}); err != nil {

@@ -329,6 +329,18 @@ func TestRecordsOfATypeThatRetentionHasDeletedAreReportedAsLost_Slow(t *testing.
 	l.run(exit.Audit, "plan --check", "retention has deleted")
 }
 
+func TestRepairDoesNotCountADismissedRecordAsRejected_Slow(t *testing.T) {
+	l := newSplitLab(t)
+	l.send("a")
+	l.sendRecord(`{"kind":"a"}`, []byte(`{"a":`))
+	l.sendRecord(`{"kind":"a"}`, []byte(`{"a":`))
+	l.run(exit.Done, "run --once")
+	l.run(exit.Done, "quarantine dismiss --record orders.a/0@1")
+	l.must(os.RemoveAll(filepath.Join(l.dir, "lake/orders.a")))
+	l.run(exit.Done, "apply --yes", "1 row rewritten, 1 record rejected")
+	l.run(exit.Done, "sink rebuild orders/lake", ", 1 rejected (0 removed)")
+}
+
 func TestQueryForSomeTopicsAppliesToATypeThatAppearsLater_Slow(t *testing.T) {
 	l := newSplitLab(t)
 	l.rest = `tables: [{name: masked, topics: '^orders\.user', sql: "select * replace if exists (md5(email) as email) from orders"}]
