@@ -37,7 +37,6 @@ type Raw interface {
 	Partitions(ctx context.Context) ([]record.Partition, error)
 	Earlier(ctx context.Context, p record.Partition) (record.Partition, bool, error)
 	Head(ctx context.Context, p record.Partition) (sinks.Head, error)
-	Origin(ctx context.Context, p record.Partition) (int64, error)
 	Read(ctx context.Context, p record.Partition, s record.Span, f func(*record.Batch) error) error
 	Written(ctx context.Context, p record.Partition, offset int64) (time.Time, bool, error)
 	Segments(ctx context.Context, p record.Partition) ([]raw.Segment, error)

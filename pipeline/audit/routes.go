@@ -13,12 +13,18 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 )
 
+// originStore is a Raw that knows where a chain was created, as raw.Store does. Raw itself is released, and cannot grow.
+type originStore interface {
+	Origin(ctx context.Context, p record.Partition) (int64, error)
+}
+
 // findRouteStart sets f.routeStart. After an error, all offsets before the chain count as older than raw.
 func (a *auditor) findRouteStart(ctx context.Context, f *PartitionFacts) {
-	if f.Chain.Genesis == 0 || !split.Of(a.Broker).IsRoute(f.Partition.Topic) {
+	store, ok := a.Raw.(originStore)
+	if !ok || f.Chain.Genesis == 0 || !split.Of(a.Broker).IsRoute(f.Partition.Topic) {
 		return
 	}
-	if first, err := a.proofs().FirstEver(ctx, f.Partition, a.Raw.Origin); err == nil {
+	if first, err := a.proofs().FirstEver(ctx, f.Partition, store.Origin); err == nil {
 		f.routeStart = first
 	}
 }
