@@ -34,7 +34,7 @@ func TestADatetimeThatBecomesATimestampKeepsItsTypeAndGetsUTC(t *testing.T) {
 	})
 }
 
-func TestARenamedKeyColumnBlocksOnlyItsTable(t *testing.T) {
+func TestARenamedKeyColumnBlocksOnlyItsTableAndPostgresCanFollowIt(t *testing.T) {
 	c, replicas := loadedReplicas(t, "renames", `CREATE TABLE items (id INT PRIMARY KEY); CREATE TABLE others LIKE items;
 		INSERT INTO items VALUES (1); INSERT INTO others VALUES (1)`)
 	before := dump(t, "renames")
@@ -42,7 +42,8 @@ func TestARenamedKeyColumnBlocksOnlyItsTable(t *testing.T) {
 	c.catchUp(t)
 	want := dump(t, "renames")["others"].values("id")
 	forEach(t, "migration", replicas, func(t *testing.T, r *replica) {
-		if code, printed := r.shell(t, "twgd run --once"); code != 1 || !strings.Contains(printed, `the record keys have the field "item_id"`) {
+		code, printed := r.shell(t, "twgd run --once")
+		if code != 1 || !strings.Contains(printed, `the record keys have the field "item_id"`) {
 			t.Errorf("the run exits with code %d, and should name the new key:\n%s", code, printed)
 		}
 		tables := r.read(t)
@@ -52,7 +53,18 @@ func TestARenamedKeyColumnBlocksOnlyItsTable(t *testing.T) {
 		if got := tables["others"].values("id"); !slices.Equal(got, want) {
 			t.Errorf("the other table has %q, want %q", got, want)
 		}
+		if r.sink == postgres {
+			r.follow(t, remediesIn(printed))
+		}
 	})
+
+	s := series{connectors: []*connector{c}}
+	s.loseBinlog(t, func(t *testing.T) { query(t, "INSERT INTO renames.items VALUES (3)") }) // the message also asks for a snapshot
+	r := replicas[slices.Index(sinks, postgres)]
+	r.succeeds(t, "twgd run --once")
+	r.succeeds(t, "twgd audit --values --strict") // it ends the finding about the snapshot
+	r.succeeds(t, "twgd run --once --strict")
+	r.equals(t, dump(t, "renames"))
 }
 
 func TestAnAuditNamesTheRowsThatASnapshotOfOneRowLacks(t *testing.T) {
