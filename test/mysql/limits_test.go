@@ -35,10 +35,10 @@ func TestADatetimeThatBecomesATimestampKeepsItsTypeAndGetsUTC(t *testing.T) {
 }
 
 func TestARenamedKeyColumnBlocksOnlyItsTableAndPostgresCanFollowIt(t *testing.T) {
-	c, replicas := loadedReplicas(t, "renames", `CREATE TABLE items (id INT PRIMARY KEY); CREATE TABLE others LIKE items;
+	c, replicas := loadedReplicas(t, "renames", `CREATE TABLE items (former_id INT PRIMARY KEY); CREATE TABLE others (id INT PRIMARY KEY);
 		INSERT INTO items VALUES (1); INSERT INTO others VALUES (1)`)
 	before := dump(t, "renames")
-	query(t, "USE renames; ALTER TABLE items RENAME COLUMN id TO item_id; INSERT INTO items VALUES (2); INSERT INTO others VALUES (2)")
+	query(t, "USE renames; ALTER TABLE items RENAME COLUMN former_id TO item_id; INSERT INTO items VALUES (2); INSERT INTO others VALUES (2)")
 	c.catchUp(t)
 	want := dump(t, "renames")["others"].values("id")
 	forEach(t, "migration", replicas, func(t *testing.T, r *replica) {
@@ -47,7 +47,7 @@ func TestARenamedKeyColumnBlocksOnlyItsTableAndPostgresCanFollowIt(t *testing.T)
 			t.Errorf("the run exits with code %d, and should name the new key:\n%s", code, printed)
 		}
 		tables := r.read(t)
-		if got := tables["items"].values("id"); !slices.Equal(got, before["items"].values("id")) {
+		if got := tables["items"].values("former_id"); !slices.Equal(got, before["items"].values("former_id")) {
 			t.Errorf("the blocked table has %q", got)
 		}
 		if got := tables["others"].values("id"); !slices.Equal(got, want) {
