@@ -34,25 +34,37 @@ func TestADatetimeThatBecomesATimestampKeepsItsTypeAndGetsUTC(t *testing.T) {
 	})
 }
 
-func TestARenamedKeyColumnBlocksOnlyItsTable(t *testing.T) {
-	c, replicas := loadedReplicas(t, "renames", `CREATE TABLE items (id INT PRIMARY KEY); CREATE TABLE others LIKE items;
+func TestARenamedKeyColumnBlocksOnlyItsTableAndPostgresCanFollowIt(t *testing.T) {
+	c, replicas := loadedReplicas(t, "renames", `CREATE TABLE items (former_id INT PRIMARY KEY); CREATE TABLE others (id INT PRIMARY KEY);
 		INSERT INTO items VALUES (1); INSERT INTO others VALUES (1)`)
 	before := dump(t, "renames")
-	query(t, "USE renames; ALTER TABLE items RENAME COLUMN id TO item_id; INSERT INTO items VALUES (2); INSERT INTO others VALUES (2)")
+	query(t, "USE renames; ALTER TABLE items RENAME COLUMN former_id TO item_id; INSERT INTO items VALUES (2); INSERT INTO others VALUES (2)")
 	c.catchUp(t)
 	want := dump(t, "renames")["others"].values("id")
 	forEach(t, "migration", replicas, func(t *testing.T, r *replica) {
-		if code, printed := r.shell(t, "twgd run --once"); code != 1 || !strings.Contains(printed, `the record keys have the field "item_id"`) {
+		code, printed := r.shell(t, "twgd run --once")
+		if code != 1 || !strings.Contains(printed, `the record keys have the field "item_id"`) {
 			t.Errorf("the run exits with code %d, and should name the new key:\n%s", code, printed)
 		}
 		tables := r.read(t)
-		if got := tables["items"].values("id"); !slices.Equal(got, before["items"].values("id")) {
+		if got := tables["items"].values("former_id"); !slices.Equal(got, before["items"].values("former_id")) {
 			t.Errorf("the blocked table has %q", got)
 		}
 		if got := tables["others"].values("id"); !slices.Equal(got, want) {
 			t.Errorf("the other table has %q, want %q", got, want)
 		}
+		if r.sink == postgres {
+			r.follow(t, remediesIn(printed))
+		}
 	})
+
+	s := series{connectors: []*connector{c}}
+	s.loseBinlog(t, func(t *testing.T) { query(t, "INSERT INTO renames.items VALUES (3)") }) // the message also asks for a snapshot
+	r := replicas[slices.Index(sinks, postgres)]
+	r.succeeds(t, "twgd run --once")
+	r.succeeds(t, "twgd audit --values --strict") // it ends the finding about the snapshot
+	r.succeeds(t, "twgd run --once --strict")
+	r.equals(t, dump(t, "renames"))
 }
 
 func TestAnAuditNamesTheRowsThatASnapshotOfOneRowLacks(t *testing.T) {
