@@ -77,15 +77,18 @@ func (d *BatchDecoder) identifiesRows(name string) bool {
 	return key != nil && key.Index(name) >= 0
 }
 
-// commonType returns a type that ParseType knows, and that holds all values of a column and of a writer's field.
+// commonType returns a type that ParseType knows, and that holds all values of a column and of a writer's field. It returns
+// the column's own type if there is none.
 func commonType(have, writer column.Type) column.Type {
 	haveDigits, writerDigits := wholeDigits(have), wholeDigits(writer)
 	scale := max(have.Scale, writer.Scale)
 	precision := max(haveDigits, writerDigits) + scale
 	either := func(k column.Kind) bool { return have.Kind == k || writer.Kind == k }
 	switch {
-	case have.Kind >= column.JSON || writer.Kind >= column.JSON, either(column.Bytes):
+	case have.Kind >= column.JSON || writer.Kind >= column.JSON:
 		return column.Type{Kind: column.JSON}
+	case either(column.Bytes): // no type tells text from base64
+		return have
 	case hasDate(have.Kind) && hasDate(writer.Kind) && (!either(column.Timestamp) || writer.Fallback != nil):
 		return column.Type{Kind: column.LocalTimestamp} // only Debezium's instants fit it; its types have a fallback
 	case have.Kind > column.Decimal || writer.Kind > column.Decimal:

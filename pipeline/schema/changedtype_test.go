@@ -56,7 +56,8 @@ func TestAdvisedTypeHoldsTheValuesOfBothSchemas(t *testing.T) {
 			cells(t, d, keyed("", eventWith(older[0], older[1])))
 			misfit := strings.Contains(cells(t, d, both)[1], column.Extra)
 			advice := advisedType.FindStringSubmatch(log.String())
-			if misfit != (advice != nil) {
+			binary := from == "BLOB" || to == "BLOB" // no type holds bytes beside other values
+			if misfit != strings.Contains(log.String(), "field changed type") || (misfit && !binary) != (advice != nil) {
 				t.Errorf("%s to %s: misfit is %v, and the log has %s", from, to, misfit, log)
 			}
 			if advice == nil {
