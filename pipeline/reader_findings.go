@@ -70,7 +70,11 @@ func (s *RawReader) inspect(ctx context.Context, search apply.Search) apply.Dete
 			d.Fail("rows may be missing, and could not be counted", err)
 			return d
 		}
-		d.Found = append(d.Found, missingRows(count)...)
+		missing := missingRows(count)
+		if moved, _ := s.forApply().HasMoved(ctx, search.Sink); moved { // its old rows are in its former table; after an error, they are reported
+			missing = slices.DeleteFunc(missing, func(f change.Finding) bool { return f.Kind == change.OldRowsMissing })
+		}
+		d.Found = append(d.Found, missing...)
 		if unchecked := count.Report.Unchecked; len(unchecked) > 0 {
 			d.Unchecked = append(d.Unchecked, "rows may be missing, and could not be counted: "+unchecked[0].Text)
 		}

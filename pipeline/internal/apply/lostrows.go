@@ -241,6 +241,11 @@ func (s *Reader) assessLoss(ctx context.Context, c *SinkConfig, vacant, gutted r
 	return loss, nil
 }
 
+// HasMoved is hasMoved for a sink with an id.
+func (s *Reader) HasMoved(ctx context.Context, sink string) (bool, error) {
+	return s.hasMoved(ctx, &s.Config.Sinks[slices.Index(s.Config.sinkNames(), sink)])
+}
+
 // hasMoved reports whether a sink has had another location or table, or if its rename_topic was edited since the last apply.
 func (s *Reader) hasMoved(ctx context.Context, c *SinkConfig) (bool, error) {
 	former, err := s.Config.Changes(s.Bucket).FormerPlaces(ctx, c.Name, cmp.Or(c.Place, c.Table))

@@ -80,8 +80,11 @@ func TestDeletedTopicIsReportedAsMissing_Slow(t *testing.T) {
 	l.produce("1")
 	l.covered(1)
 	l.must(l.broker.DeleteTopic("orders"))
-	l.until("the partition is held", func() bool { return l.status().Partitions[0].Held != "" })
 	const words = "the topic orders does not exist; waiting for it to be created"
+	l.until("the topic and its partition are held", func() bool { // in either order
+		st := l.status()
+		return strings.HasPrefix(st.Verdict.Text, words) && st.Partitions[0].Held != ""
+	})
 	if st := l.status(); st.State != "waiting" || !strings.HasPrefix(st.Verdict.Text, words) || st.Partitions[0].Held != words {
 		t.Errorf("status: %+v", st)
 	}
