@@ -57,6 +57,8 @@ type latestPartition struct {
 
 	suppliers *suppliers
 
+	keylessDeletes record.SpanSet // rejected deletes without a key, since the last snapshot began
+
 	previous   fold.Position // the last record that noteOrigin has got
 	inSnapshot bool          // it is in a snapshot, and not its last record
 }
@@ -286,6 +288,11 @@ func (p *latestPartition) fold(ctx context.Context, rejected record.SpanSet) err
 			return fmt.Errorf("read raw: %w", err)
 		}
 	}
+	for _, s := range p.keylessDeletes.Spans() {
+		for offset := s.From; offset < s.To; offset++ {
+			p.values.Add(compare.Stale, "", offset)
+		}
+	}
 	return nil
 }
 
@@ -336,7 +343,7 @@ func (p *latestPartition) foldRecord(r *record.Record, id compare.Identity, err 
 		return err
 	case id.Row == "":
 		if rejected && id.Op == "d" && t.keying.FromValue && !t.keying.IgnoreDeletes { // some row should be gone
-			p.values.Add(compare.Stale, "", r.Offset)
+			p.keylessDeletes.Add(only(r.Offset))
 		}
 		return nil
 	}

@@ -62,6 +62,9 @@ func (p *latestPartition) noteOrigin(id compare.Identity, at fold.Position) {
 		s.end = laterOf(s.end, at)
 	}
 	begins := origin.Stage == compare.FirstInSnapshot || alone
+	if begins { // the rows that they have left count as lacking
+		p.keylessDeletes = record.SpanSet{}
+	}
 	if begins && at.After(s.begin) {
 		s.begin = at
 		s.alone = alone

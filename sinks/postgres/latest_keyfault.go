@@ -217,7 +217,8 @@ func (x *identifier) checkKeys(ctx context.Context, ss *session) error {
 	s := x.load.sink
 	for _, p := range slices.SortedFunc(maps.Keys(x.runs), record.Partition.Compare) {
 		r := s.keyRunAfter(p, x.runs[p])
-		if r.advice == "" || x.load.rewrite != nil && !r.lasting { // a rebuild reports its rejects
+		rebuilds := x.load.rewrite != nil || x.table.latest.FromValue && strings.HasPrefix(x.table.name.table, anyStage)
+		if r.advice == "" || rebuilds && !r.lasting { // a rebuild reports its rejects
 			continue
 		}
 		if x.load.hasWholeExport(p) { // an apply puts the next export into the same load, whose last keys then fit

@@ -3,6 +3,8 @@
 package e2e
 
 import (
+	"bytes"
+	"fmt"
 	"regexp"
 	"strings"
 	"testing"
@@ -68,6 +70,29 @@ func TestThePrintedStepsGiveOneTableTheSourcesWiderKey_Long(t *testing.T) {
 	r.have("orders", "name", "b d")
 }
 
+func TestASnapshotRestoresATableWhoseKeyHasGainedANewColumn_Long(t *testing.T) {
+	r := newTablesPerTopic(t)
+	r.Send(append(snapshotOf("orders", 1, 2, 3), keyedRecord(`{"id":3}`, `{"op":"d","before":{"id":3}}`))...)
+	r.loadCleanly()
+	widened := func(op, snapshot string, id, tenant int) harness.Record {
+		record := sourceEvent("orders", op, snapshot, id)
+		record.Key = fmt.Appendf(nil, `{"id":%d,"tenant":%d}`, id, tenant)
+		record.Value = bytes.Replace(record.Value, []byte(`"name"`), fmt.Appendf(nil, `"tenant":%d,"name"`, tenant), 1)
+		return record
+	}
+	r.Send(widened("c", "false", 1, 2))
+	r.override(r.quoted(r.twgd(1, "run --once"), "overrides"))
+	r.refuses("no value for key column tenant; if that column is new or renamed, accept the loss, have the source send all rows again")
+	r.twgd(0, "apply --yes --allow-loss")
+
+	r.Send(widened("r", "first", 1, 1), widened("r", "true", 1, 2), widened("r", "last", 2, 1))
+	r.twgd(0, "run --once")
+	r.twgd(0, "quarantine dismiss --all")
+	r.twgd(0, "audit --values --strict")
+	r.have("orders", "name", "r1 r1 r2")
+	r.twgd(0, "plan --check")
+}
+
 func TestARenamedKeyColumnCostsOldRowsInLakesAndIsFollowedInPostgres_Long(t *testing.T) {
 	r := newTablesPerTopic(t)
 	r.Send(keyedRecord(`{"id":1}`, `{"op":"c","after":{"id":1,"name":"a"}}`))
@@ -75,7 +100,7 @@ func TestARenamedKeyColumnCostsOldRowsInLakesAndIsFollowedInPostgres_Long(t *tes
 	r.Send(keyedRecord(`{"item_id":2}`, `{"op":"c","after":{"item_id":2,"name":"b"}}`))
 	printed := r.twgd(1, "run --once")
 	r.override("overrides: [{match: orders, key: [item_id], key_from: value}]")
-	r.refuses("no value for key column item_id, perhaps because the column was renamed")
+	r.refuses("no value for key column item_id; if that column is new or renamed")
 	r.have("orders", "name", "a")
 
 	delete(r.node.Streams[0].Sinks[2].Postgres.Other, "overrides")

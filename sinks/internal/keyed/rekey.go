@@ -62,7 +62,8 @@ func (o *Options) WithoutKey(b *sinks.Batch) (rejects []sinks.Reject) {
 		detail := ""
 		inValue := o.firstLacking(b.Values.Row(i), shape.Fields)
 		if o.FromValue && inValue != "" {
-			detail = "the record has no value for key column " + inValue + ", perhaps because the column was renamed"
+			detail = "the record has no value for key column " + inValue + "; if that column is new or renamed, accept the loss, " +
+				"have the source send all rows again, and then dismiss the rejects with `twgd quarantine dismiss`"
 		} else if !o.FromValue {
 			inKey := o.firstLacking(b.Values.Column(at).Value(i), shape.Fields[at].Type.Fields)
 			if inKey != "" {

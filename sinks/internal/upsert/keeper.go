@@ -32,7 +32,7 @@ import (
 type Keeper struct {
 	// OverrideName returns the name by which an override matches a topic. It is nil unless each topic has its own table.
 	OverrideName func(topic string) string
-	// Staging means that the tables are replacements, whose rebuild judges the rejects.
+	// Staging means that the tables are replacements, whose rebuild judges the rejects of values that lack the key.
 	Staging   bool
 	encoder   *tablesink.Encoder
 	optionsOf func(tablesink.Table) *keyed.Options
@@ -198,7 +198,7 @@ func (k *Keeper) keying(o *keyed.Options, stored Key) sinks.Keying {
 func (c *Changes) checkKeys(ctx context.Context) error {
 	k := c.keeper
 	for p, run := range c.runs {
-		if !run.lasting && (c.again || k.Staging || sinks.IsReplay(ctx)) { // these report their rejects
+		if !run.lasting && (c.again || k.Staging && c.options.FromValue || sinks.IsReplay(ctx)) { // these report their rejects
 			continue
 		}
 		d, name := k.encoder.Deps, ""
