@@ -85,10 +85,10 @@ func commonType(have, writer column.Type) column.Type {
 	precision := max(haveDigits, writerDigits) + scale
 	either := func(k column.Kind) bool { return have.Kind == k || writer.Kind == k }
 	switch {
-	case have.Kind >= column.JSON || writer.Kind >= column.JSON:
-		return column.Type{Kind: column.JSON}
 	case either(column.Bytes): // no type tells text from base64
 		return have
+	case have.Kind >= column.JSON || writer.Kind >= column.JSON:
+		return column.Type{Kind: column.JSON}
 	case hasDate(have.Kind) && hasDate(writer.Kind) && (!either(column.Timestamp) || writer.Fallback != nil):
 		return column.Type{Kind: column.LocalTimestamp} // only Debezium's instants fit it; its types have a fallback
 	case have.Kind > column.Decimal || writer.Kind > column.Decimal:
