@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/change/remedy"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/text/termtext"
@@ -114,6 +115,17 @@ func (j *judge) lacksOldest(f Finding) bool {
 	})
 }
 
+// retypeCommands returns a command for each of the first fields with a status.
+func (j *judge) retypeCommands(status string) (commands []string) {
+	for _, f := range j.report.Values.Fields {
+		command := fmt.Sprintf("%s --topic %s --column %s --type TYPE", j.command("columns retype"), termtext.ShellWord(f.Topic), termtext.ShellWord(f.Field))
+		if f.Status == status && len(commands) < change.MostListed && !slices.Contains(commands, command) {
+			commands = append(commands, command)
+		}
+	}
+	return commands
+}
+
 // typeRemedy names the edit for the first field with a status.
 func (j *judge) typeRemedy(status, harm string) {
 	if j.report.Values == nil || j.facts.Sole {
@@ -132,7 +144,8 @@ func (j *judge) typeRemedy(status, harm string) {
 		}
 		j.note("%s; %s; then run:\n  %s", harm, edit, j.command("apply"))
 		if slices.ContainsFunc(j.facts.Partitions, func(p PartitionFacts) bool { return p.Partition.Topic != j.facts.Partitions[0].Partition.Topic }) {
-			j.note("a declaration adds its column to the tables of all topics; to change only one, use `twgd columns retype --topic` instead")
+			j.note("a declaration adds its column to the tables of all topics; to change only one, use `twgd columns retype --topic` instead, "+
+				"with the type that the log's warning advises:\n  %s", strings.Join(j.retypeCommands(status), "\n  "))
 		}
 		return
 	}
