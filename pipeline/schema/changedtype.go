@@ -85,7 +85,9 @@ func commonType(have, writer column.Type) column.Type {
 	precision := max(haveDigits, writerDigits) + scale
 	either := func(k column.Kind) bool { return have.Kind == k || writer.Kind == k }
 	switch {
-	case either(column.Bytes): // no type tells text from base64
+	case have.Kind == column.Text && !have.Numeric && writer.Kind == column.Bytes:
+		return column.Type{Kind: column.Bytes}
+	case either(column.Bytes): // json would not tell text from base64
 		return have
 	case have.Kind >= column.JSON || writer.Kind >= column.JSON:
 		return column.Type{Kind: column.JSON}

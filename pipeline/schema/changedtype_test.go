@@ -56,7 +56,7 @@ func TestAdvisedTypeHoldsTheValuesOfBothSchemas(t *testing.T) {
 			cells(t, d, keyed("", eventWith(older[0], older[1])))
 			misfit := strings.Contains(cells(t, d, both)[1], column.Extra)
 			advice := advisedType.FindStringSubmatch(log.String())
-			binary := from == "BLOB" || to == "BLOB" // no type holds bytes beside other values
+			binary := from == "BLOB" || to == "BLOB" && from != "VARCHAR" // no type holds bytes beside values other than text
 			if misfit != strings.Contains(log.String(), "field changed type") || (misfit && !binary) != (advice != nil) {
 				t.Errorf("%s to %s: misfit is %v, and the log has %s", from, to, misfit, log)
 			}
