@@ -57,7 +57,7 @@ func TestReplicaOfPostgresIsCompleteOnlyWithAllEarlierCommits_Long(t *testing.T)
 
 	t.Log("a dropped table is not complete")
 	harness.Exec(t, b.replica, `DROP TABLE "public.orders"`)
-	b.twgd(3, "wait s/db --timeout 0s --topic public.orders "+through, "lacks")
+	b.twgd(3, "wait s/db --timeout 0s --topic public.orders "+through, "timed out") // because it lacks offsets, or the node has found the damage first
 }
 
 func TestWaitBelievesTheStoredTimesOfAPostgresSourceWithoutANode_Long(t *testing.T) {

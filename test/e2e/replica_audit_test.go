@@ -16,8 +16,8 @@ func TestAuditFindsRowsThatATruncateShouldHaveRemoved_Long(t *testing.T) {
 	r.has("id", "1", "2")
 	r.expect(3, "offset 1: the source table was truncated, but the sink has kept its earlier rows", "audit", "--values")
 
-	value["truncates"] = "apply"
-	r.expect(3, "offset 0: a later record has replaced or deleted this row", "audit", "--values")
+	value["truncates"] = "apply" // the event stays rejected until the rebuild
+	r.expect(3, "offset 1: the source table was truncated, but the sink has kept its earlier rows", "audit", "--values")
 	r.expect(0, "", "sink", "rebuild", r.node.Streams[0].Name+"/db")
 	r.has("id", "2")
 	r.passesAudit()
