@@ -194,12 +194,12 @@ func (s *scene) overview(tables string) any {
 			nodes = append(nodes, map[string]any{"id": name, "error": "no answer"})
 			continue
 		}
-		nodes = append(nodes, map[string]any{"id": name, "version": "0.6.0-dev"})
+		nodes = append(nodes, map[string]any{"id": name, "version": "0.7.0-dev"})
 		all = append(all, pipeline.NodeStatus{Node: name, Status: s.status(i, n)})
 	}
 	merged := new(pipeline.Merger).Merge(time.Now(), all, s.nodes == 0)
 	merged.ListTables(tables)
-	out := map[string]any{"version": "0.6.0-dev", "node": map[string]any{"id": "node-1", "mode": "both", "uptime_s": 93_784}, "cluster": nil, "nodes": nodes,
+	out := map[string]any{"version": "0.7.0-dev", "node": map[string]any{"id": "node-1", "mode": "both", "uptime_s": 93_784}, "cluster": nil, "nodes": nodes,
 		"streams": []pipeline.Status{merged}}
 	if s.nodes > 0 {
 		voters, tolerance := s.nodes, (s.nodes-1)/2
