@@ -117,7 +117,7 @@ func (s *Sink) tellSpans(t *table, fields []sinks.Misfit) {
 		return
 	}
 	s.mu.Lock()
-	fields = remember(s.mu.spans, fields)
+	fields = remember(&s.mu.spans, fields)
 	s.mu.Unlock()
 	for _, f := range fields {
 		s.opts.Log.Warn("a time column cannot hold times outside a day; the command changes it to interval", "table", t.name.String(),
@@ -129,7 +129,7 @@ func (s *Sink) tellSpans(t *table, fields []sinks.Misfit) {
 // each field is told by itself.
 func (s *Sink) tellLeft(t *table, fields []string) {
 	s.mu.Lock()
-	fields = remember(s.mu.left, fields)
+	fields = remember(&s.mu.left, fields)
 	s.mu.Unlock()
 	if len(fields) > 0 {
 		s.opts.Log.Warn("the table has no column for these fields, so they are not stored; add the columns, or "+column.Extra+" jsonb to hold all of them",
@@ -142,7 +142,7 @@ type collision struct{ column, owner, field string }
 
 func (s *Sink) tellCollisions(t *table, collisions []collision) {
 	s.mu.Lock()
-	collisions = remember(s.mu.collisions, collisions)
+	collisions = remember(&s.mu.collisions, collisions)
 	s.mu.Unlock()
 	for _, c := range collisions {
 		s.opts.Log.Warn("two fields map to one column; to store both, give each a column with its exact name",
@@ -150,8 +150,12 @@ func (s *Sink) tellCollisions(t *table, collisions []collision) {
 	}
 }
 
-// remember adds items to a set of limited size, and returns those that it added.
-func remember[T comparable](seen map[T]bool, items []T) (added []T) {
+// remember adds items to a set of limited size, which it creates on first use, and returns those that it added.
+func remember[T comparable](set *map[T]bool, items []T) (added []T) {
+	if *set == nil {
+		*set = map[T]bool{}
+	}
+	seen := *set
 	for _, item := range items {
 		if !seen[item] && len(seen) < mostColumns {
 			seen[item], added = true, append(added, item)

@@ -177,8 +177,6 @@ func New(opts Options) (*Sink, error) {
 	}
 	s := &Sink{opts: opts, name: n, pool: newPoolClient(config, opts)}
 	s.repairer = func(string) *Sink { return s }
-	s.mu.collisions = map[collision]bool{}
-	s.mu.spans = map[sinks.Misfit]bool{}
 	s.target = fmt.Sprintf("postgres://%s/%s/%s", address(config), config.Database, n)
 	return s, nil
 }

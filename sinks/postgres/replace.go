@@ -86,7 +86,6 @@ func (d *diagnosis) openStage(ctx context.Context, id string) (*Sink, error) {
 	s, t := d.sink, d.table
 	stage := &Sink{opts: s.opts, target: s.target, pool: s.pool, accepts: s.accepts, name: name{t.name.schema, stagePrefix(t.name) + id}}
 	stage.opts.Sink += "/" + stage.name.table
-	stage.mu.collisions = map[collision]bool{}
 	if o := s.opts.Latest; o != nil && len(o.Key) == 0 && d.has(versionColumn) && !d.goal.Rekeyed && !slices.ContainsFunc(d.primary, reservedColumn) && !d.otherRows() {
 		same := *o
 		same.Key, stage.opts.Latest = d.primary, &same

@@ -127,7 +127,7 @@ func (m *topicTables) sink(topic string) *Sink {
 		s.name, s.badName = s.opts.nameFor(m.root.name, topic)
 		s.opts.source.topic = topic
 		s.opts.Latest = s.opts.latestFor(topic)
-		s.mu.collisions, s.mu.stale = map[collision]bool{}, true
+		s.mu.stale = true
 		m.byTopic[topic] = s
 	}
 	return s
