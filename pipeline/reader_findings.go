@@ -71,8 +71,12 @@ func (s *RawReader) inspect(ctx context.Context, search apply.Search) apply.Dete
 			return d
 		}
 		missing := missingRows(count)
-		if moved, _ := s.forApply().HasMoved(ctx, search.Sink); moved { // its old rows are in its former table; after an error, they are reported
-			missing = slices.DeleteFunc(missing, func(f change.Finding) bool { return f.Kind == change.OldRowsMissing })
+		isOld := func(f change.Finding) bool { return f.Kind == change.OldRowsMissing }
+		if slices.ContainsFunc(missing, isOld) {
+			if moved, _ := s.forApply().HasMoved(ctx, search.Sink); moved { // after an error, the rows are reported as missing
+				missing = slices.DeleteFunc(missing, isOld)
+				d.Unchecked = append(d.Unchecked, "the table lacks rows that are older than raw; the sink has moved, and its former table was not searched for them")
+			}
 		}
 		d.Found = append(d.Found, missing...)
 		if unchecked := count.Report.Unchecked; len(unchecked) > 0 {

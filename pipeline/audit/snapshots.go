@@ -62,7 +62,7 @@ func (p *latestPartition) noteOrigin(id compare.Identity, at fold.Position) {
 		s.end = laterOf(s.end, at)
 	}
 	begins := origin.Stage == compare.FirstInSnapshot || alone
-	if begins { // the rows that they have left count as lacking
+	if begins && p.table.checksSnapshots() { // the rows that they have left count as lacking
 		p.keylessDeletes = record.SpanSet{}
 	}
 	if begins && at.After(s.begin) {
@@ -94,9 +94,14 @@ func (t *latestTable) sourceTable(topic, name string) *sourceTable {
 	return t.sources[topic][name]
 }
 
+// checksSnapshots reports whether the audit looks for rows that a snapshot lacks.
+func (t *latestTable) checksSnapshots() bool {
+	return t.Values && t.window == nil && !t.keying.IgnoreDeletes
+}
+
 // checkSnapshots sets the snapshotFacts of each topic, if all its records were read.
 func (t *latestTable) checkSnapshots(ctx context.Context) error {
-	if !t.Values || t.window != nil || t.keying.IgnoreDeletes || t.partitions[0].values.partial {
+	if !t.checksSnapshots() || t.partitions[0].values.partial {
 		return nil
 	}
 	for topic, tables := range t.sources {

@@ -57,7 +57,10 @@ func TestReplicaOfPostgresIsCompleteOnlyWithAllEarlierCommits_Long(t *testing.T)
 
 	t.Log("a dropped table is not complete")
 	harness.Exec(t, b.replica, `DROP TABLE "public.orders"`)
-	b.twgd(3, "wait s/db --timeout 0s --topic public.orders "+through, "timed out") // because it lacks offsets, or the node has found the damage first
+	printed := b.twgd(3, "wait s/db --timeout 0s --topic public.orders "+through, "timed out")
+	if !strings.Contains(printed, "lacks") && !strings.Contains(printed, "is damaged") { // the node may find the damage first
+		t.Fatalf("the wait names neither missing offsets nor damage:\n%s", printed)
+	}
 }
 
 func TestWaitBelievesTheStoredTimesOfAPostgresSourceWithoutANode_Long(t *testing.T) {
