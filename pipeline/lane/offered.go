@@ -91,10 +91,10 @@ type IDs struct {
 	partition record.Partition
 
 	mu sync.Mutex
-	h  *record.Hasher
+	h  *record.Hasher // nil until it is needed
 }
 
-func NewIDs(p record.Partition) *IDs { return &IDs{partition: p, h: record.NewHasher(p)} }
+func NewIDs(p record.Partition) *IDs { return &IDs{partition: p} }
 
 // ids appends the ids of records to dst, which has room for them.
 func (m *IDs) ids(dst []record.ID, records []record.Record) {
@@ -103,5 +103,8 @@ func (m *IDs) ids(dst []record.ID, records []record.Record) {
 		return
 	}
 	defer m.mu.Unlock()
+	if m.h == nil {
+		m.h = record.NewHasher(m.partition)
+	}
 	m.h.IDs(dst, records)
 }

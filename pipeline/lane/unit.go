@@ -100,7 +100,7 @@ func (l *Lane) setClosed(u *unit, loads []*load) {
 func (l *Lane) takeClosed(u *unit) *load {
 	ld := u.closed[0]
 	l.ready = append(slices.DeleteFunc(l.ready, func(other *unit) bool { return other == u }), u)
-	l.setClosed(u, u.closed[1:])
+	l.setClosed(u, slices.Clone(u.closed[1:])) // the old array would keep the load until the unit has another
 	return ld
 }
 

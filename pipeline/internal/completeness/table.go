@@ -50,6 +50,7 @@ const mostPending = 16
 // add appends a cut. The oldest one always stays, because a table that lags would otherwise never reach any.
 func (t *table) add(c complete.Cut) {
 	if n := len(t.pending); n > 0 && maps.Equal(t.pending[n-1].Needs, c.Needs) {
+		c.Needs = t.pending[n-1].Needs // the confirmed cut of an idle table then shares the map
 		t.pending[n-1] = c
 		return
 	}
@@ -85,7 +86,7 @@ func (t *table) reached() complete.Cut {
 		if !c.ReachedBy(t.seen.Coverage) {
 			continue
 		}
-		t.pending = t.pending[i:]
+		t.pending = slices.Delete(t.pending, 0, i)
 		if t.seenAt.Before(c.Time) {
 			c.Time = t.seenAt
 		}
