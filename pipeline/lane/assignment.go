@@ -79,6 +79,9 @@ func (l *Lane) DropAdopted(keep map[record.Partition]record.Span) {
 // Revoked ends the work on a partition. Loads with its rows are closed early, so that its next owner
 // finds them in the sink.
 func (l *Lane) Revoked(p record.Partition) {
+	if l.values.first != nil {
+		l.values.first.Release(p)
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if c := l.mu.coverage[p]; c != nil {

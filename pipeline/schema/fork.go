@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/process/recent"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
@@ -12,8 +13,10 @@ import (
 
 // catalog is what a decoder shares with its forks. Prepare changes a topic while none of them uses that topic.
 type catalog struct {
-	mu     sync.Mutex                  // guards the map of topics, and their warnings during decoding
-	topics map[record.Partition]*topic // without their numbers
+	mu       sync.Mutex                  // guards the three fields below, and the warnings of topics during decoding
+	topics   map[record.Partition]*topic // without their numbers
+	released map[record.Partition]int    // see Release; the value counts the sweeps since the topic's last use
+	swept    time.Time                   // when the last of them took place
 
 	ofKeys *catalog // nil if keys stay bytes
 
@@ -28,21 +31,55 @@ func newCatalog(v *Values) *catalog {
 	if v == nil {
 		return nil
 	}
-	return &catalog{topics: map[record.Partition]*topic{}, denied: map[Ref]denial{}, ofKeys: newCatalog(v.Key)}
+	return &catalog{topics: map[record.Partition]*topic{}, released: map[record.Partition]int{}, denied: map[Ref]denial{}, ofKeys: newCatalog(v.Key)}
 }
 
 func (c *catalog) topicOf(p record.Partition) *topic {
 	p.Number, p.Generation = 0, 0
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if len(c.released) > 0 {
+		c.sweep(p)
+	}
 	if c.topics[p] == nil {
 		c.topics[p] = &topic{programs: map[Ref]*columnProgram{}}
 	}
 	return c.topics[p]
 }
 
+// Release tells a decoder and its forks that p's topic may get no more records, as after its deletion. They drop its
+// columns and schemas once it has been unused for some minutes, and Prepare reads them again if necessary. Release may
+// be called while they decode.
+func (d *BatchDecoder) Release(p record.Partition) {
+	p.Number, p.Generation = 0, 0
+	for c := d.catalog; c != nil; c = c.ofKeys {
+		c.mu.Lock()
+		c.released[p] = 0
+		c.mu.Unlock()
+	}
+}
+
+// sweep notes that a topic is used, and drops the released ones that have been unused during two whole periods. It counts
+// sweeps instead of time, so that a pause of the process cannot take a topic from a fork. The caller holds mu.
+func (c *catalog) sweep(used record.Partition) {
+	if c.released[used] > 0 {
+		c.released[used] = 0
+	}
+	if time.Since(c.swept) < recent.Period {
+		return
+	}
+	c.swept = time.Now()
+	for p := range c.released {
+		c.released[p]++
+		if c.released[p] > 2 {
+			delete(c.released, p)
+			delete(c.topics, p)
+		}
+	}
+}
+
 func newBatchDecoder(v *Values, c *catalog, patient bool) *BatchDecoder {
-	d := &BatchDecoder{Values: v, catalog: c, patient: patient, compiled: map[*topic]compiledPrograms{}}
+	d := &BatchDecoder{Values: v, catalog: c, patient: patient}
 	d.wrapped = map[string]column.Kind{}
 	d.lacks.refs, d.additions = map[Ref]int{}, newAdditions(v, c.ofKeys, patient)
 	return d
@@ -63,17 +100,18 @@ func (t *topic) invalidate() {
 // compiledPrograms are those of one decoder for one generation of a topic.
 type compiledPrograms struct {
 	generation int
-	byRef      map[Ref]codec.Program
+	byRef      recent.Cache[Ref, codec.Program]
 }
 
-// compiledFor returns the decoder's current programs for a topic, to which the caller may add.
-func (d *BatchDecoder) compiledFor(t *topic) map[Ref]codec.Program {
-	c, known := d.compiled[t]
-	if !known || c.generation != t.generation {
-		c = compiledPrograms{t.generation, map[Ref]codec.Program{}}
-		d.compiled[t] = c
+// compiledFor returns the decoder's current programs for a topic, to which the caller may add. Those of idle topics and
+// old schemas expire.
+func (d *BatchDecoder) compiledFor(t *topic) *recent.Cache[Ref, codec.Program] {
+	c := d.compiled.Get(t)
+	if c == nil || c.generation != t.generation {
+		c = &compiledPrograms{generation: t.generation}
+		d.compiled.Put(t, c)
 	}
-	return c.byRef
+	return &c.byRef
 }
 
 // denialOf returns why records with a schema are rejected, if they are.
@@ -100,7 +138,7 @@ func (d *BatchDecoder) program(t *topic, ref Ref) codec.Program {
 		return nil
 	}
 	compiled := d.compiledFor(t)
-	if p := compiled[ref]; p != nil {
+	if p := compiled.Get(ref); p != nil {
 		return p
 	}
 	d.mu.Lock()
@@ -109,6 +147,6 @@ func (d *BatchDecoder) program(t *topic, ref Ref) codec.Program {
 	if err != nil {
 		return nil // Prepare reports it
 	}
-	compiled[ref] = p
+	compiled.Put(ref, p)
 	return p
 }

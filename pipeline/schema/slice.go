@@ -181,7 +181,7 @@ func (d *BatchDecoder) Trim(slice int64) (held int64) {
 		defer func() { held += d.keyDecoder.Trim(slice) }()
 	}
 	if int64(d.longest) > spare*slice {
-		clear(d.compiled)
+		d.compiled.Clear()
 		d.longest, d.envelopes = 0, envelopes{keep: d.keeps}
 	}
 	if d.batch == nil {

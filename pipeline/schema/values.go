@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/process/recent"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/table/tabledef"
 	"github.com/stream-arrow/twgd/pipeline/codec"
@@ -85,9 +86,9 @@ type BatchDecoder struct {
 	*catalog
 	additions
 	patient  bool
-	compiled map[*topic]compiledPrograms // not shared, because a program has buffers
-	batch    *column.Batch               // used again while the columns stay the same
-	longest  int                         // the longest value that the compiled programs have seen
+	compiled recent.Cache[*topic, *compiledPrograms] // not shared, because a program has buffers
+	batch    *column.Batch                           // used again while the columns stay the same
+	longest  int                                     // the longest value that the compiled programs have seen
 
 	wrapped map[string]column.Kind // json.Format.Wrapped, for the last Decode
 
@@ -360,7 +361,7 @@ func (d *BatchDecoder) add(ctx context.Context, kept columns, t *topic, ref Ref,
 	if d.keepsAbsent() && s.Encoding == Avro && !schemaless {
 		t.programs[ref].absent = absentFields(t.shape, writer)
 	}
-	d.compiledFor(t)[ref] = program
+	d.compiledFor(t).Put(ref, program)
 	return nil
 }
 

@@ -39,6 +39,9 @@ func (c *Cache[K, V]) Put(key K, value V) {
 	c.current[key] = value
 }
 
+// Clear drops all values.
+func (c *Cache[K, V]) Clear() { *c = Cache[K, V]{} }
+
 // advance begins the next period if the current one is over or full.
 func (c *Cache[K, V]) advance() {
 	full := len(c.current) >= limit
