@@ -1,31 +1,40 @@
 package convert
 
 import (
+	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
+	"weak"
 
 	"github.com/stream-arrow/twgd/internal/process/recent"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 )
 
-func TestCacheDropsAnIdleConverterUnlessItsPlanHasGrown(t *testing.T) {
+func TestCacheDropsAnIdleConverterButRemembersHowItsPlanHasGrown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var cache Cache
+		hasExtra := func(topic, field string) bool {
+			shape := &column.Shape{Fields: []column.Field{{ID: 1, Name: field, Type: column.Type{Kind: column.Text}}}}
+			return cache.Get(topic, shape, mapping.Of(nil), true).Shape().Index(column.Extra) >= 0
+		}
 		table := mapping.Of(nil)
-		plainShape, grownShape := &column.Shape{Version: 1}, &column.Shape{Version: 2}
-		plain, grown := cache.Get(plainShape, table, true), cache.Get(grownShape, table, true)
-		grown.grow(nil, true)
+		cache.Get("quiet", &column.Shape{Fields: []column.Field{{ID: 1, Name: "a", Type: column.Type{Kind: column.Text}}}}, table, true).grow(nil, true)
+		released := weak.Make(table)
 		for range 2 {
 			time.Sleep(recent.Period)
-			cache.Get(&column.Shape{}, table, true)
+			hasExtra("busy", "b")
 		}
-		if cache.Get(plainShape, table, true) == plain {
-			t.Error("the idle converter is still cached")
+		runtime.GC()
+		if released.Value() != nil {
+			t.Error("the cache still refers to the columns of the idle table")
 		}
-		if cache.Get(grownShape, table, true) != grown {
-			t.Error("the converter with a grown plan was dropped")
+		if !hasExtra("quiet", "a") {
+			t.Error("the new converter has not grown as the earlier one had")
+		}
+		if hasExtra("quiet", "b") || hasExtra("busy", "a") {
+			t.Error("the converter of another shape or topic has grown")
 		}
 	})
 }

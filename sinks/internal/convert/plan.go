@@ -5,7 +5,6 @@
 package convert
 
 import (
-	"cmp"
 	"reflect"
 	"slices"
 	"strings"
@@ -13,7 +12,6 @@ import (
 
 	"github.com/apache/iceberg-go"
 
-	"github.com/stream-arrow/twgd/internal/process/recent"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
 	"github.com/stream-arrow/twgd/sinks/internal/metacol"
@@ -28,7 +26,7 @@ type Converter struct {
 	stored bool // see ForStored
 	closed bool // see mapping.Table.Closed
 
-	onGrowth func() // is called with mu held; may be nil
+	onGrowth func(*plan) // is called with mu held; may be nil
 
 	mu   sync.Mutex
 	plan *plan
@@ -64,47 +62,6 @@ func (c *Converter) Outdated(table *mapping.Table) bool {
 	p := c.current()
 	now := New(c.shape, table, c.alters).newPlan(p.wanted, p.addsExtra)
 	return !reflect.DeepEqual(p.shape, now.shape) || !slices.EqualFunc(p.slots, now.slots, func(a, b slot) bool { return (a.admits == nil) == (b.admits == nil) })
-}
-
-// Cache keeps the Converters that are in use, so that converted rows have few shapes. Each table needs one, and each
-// change of its shape or columns brings another. The zero value is ready for concurrent use.
-type Cache struct {
-	mu         sync.Mutex
-	converters recent.Cache[cacheKey, *Converter]
-	// grown has those whose plan has grown, however long they are idle. Otherwise the files of a quiet topic would
-	// keep differing in their columns, and compaction merges only files with the same ones.
-	grown map[cacheKey]*Converter
-}
-
-type cacheKey struct {
-	shape *column.Shape
-	table *mapping.Table
-}
-
-// Get is like New. alters must be the same in all calls.
-func (c *Cache) Get(shape *column.Shape, table *mapping.Table, alters bool) *Converter {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	key := cacheKey{shape, table}
-	converter := cmp.Or(c.converters.Get(key), c.grown[key])
-	if converter == nil {
-		converter = New(shape, table, alters)
-		converter.onGrowth = func() { c.keep(key, converter) }
-		c.converters.Put(key, converter)
-	}
-	return converter
-}
-
-// maxGrown bounds Cache.grown.
-const maxGrown = 10_000
-
-func (c *Cache) keep(key cacheKey, converter *Converter) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.grown == nil || len(c.grown) >= maxGrown {
-		c.grown = map[cacheKey]*Converter{}
-	}
-	c.grown[key] = converter
 }
 
 // plan says where each column of the converted rows comes from. It grows with the rows, so that files have
@@ -154,7 +111,7 @@ func (c *Converter) grow(wanted []string, addExtra bool) *plan {
 		c.plan.shape = old.shape // so that the rows share a file
 	}
 	if c.onGrowth != nil {
-		c.onGrowth()
+		c.onGrowth(c.plan)
 	}
 	return c.plan
 }

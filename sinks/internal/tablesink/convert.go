@@ -34,7 +34,7 @@ const maxMisfitFields = 1000
 
 // convert returns the rows of b in the types of the table's columns, without those that it rejects.
 func (l *Load) convert(t Table, b *sinks.Batch) *sinks.Batch {
-	c, converter := &l.conversions, l.converterFor(t, b.Values.Shape())
+	c, converter := &l.conversions, l.converterFor(t, b.Partition.Topic, b.Values.Shape())
 	if c.used == nil {
 		c.used, c.misfits = map[*convert.Converter]Table{}, map[sinks.Misfit]int64{}
 	}
@@ -58,9 +58,9 @@ func (l *Load) convert(t Table, b *sinks.Batch) *sinks.Batch {
 	return good
 }
 
-func (l *Load) converterFor(t Table, shape *column.Shape) *convert.Converter {
+func (l *Load) converterFor(t Table, topic string, shape *column.Shape) *convert.Converter {
 	if !l.Stored {
-		return l.sharedConverter(conversion{shape, t.Columns()})
+		return l.sharedConverter(topic, conversion{shape, t.Columns()})
 	}
 	c := &l.conversions
 	if c.stored == nil {
@@ -72,13 +72,13 @@ func (l *Load) converterFor(t Table, shape *column.Shape) *convert.Converter {
 	return c.stored[shape]
 }
 
-func (l *Load) sharedConverter(key conversion) *convert.Converter {
+func (l *Load) sharedConverter(topic string, key conversion) *convert.Converter {
 	c := &l.conversions
 	if c.shared == nil {
 		c.shared = map[conversion]*convert.Converter{}
 	}
 	if c.shared[key] == nil {
-		c.shared[key] = l.converters.Get(key.from, key.to, l.Alters)
+		c.shared[key] = l.converters.Get(topic, key.from, key.to, l.Alters)
 	}
 	return c.shared[key]
 }

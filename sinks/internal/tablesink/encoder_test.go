@@ -36,7 +36,7 @@ func TestEncoderReleasesTheColumnsOfAnIdleTable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := NewEncoder(Options{Typed: true, Alters: true})
 		columns := mapping.Of(nil)
-		e.converters.Get(&column.Shape{}, columns, true)
+		e.converters.Get("orders", &column.Shape{}, columns, true)
 		if _, err := e.Layout(columns, &column.Shape{}); err != nil {
 			t.Fatal(err)
 		}
