@@ -44,7 +44,7 @@ func (s *Sink) newLoad() *load {
 func (l *load) of(part *tablesink.Part) *tableLoad {
 	if l.tables[part.Table] == nil {
 		t := &tableLoad{Part: part, table: part.Table.(*table)}
-		if d := t.table.known.Load(); d != nil {
+		if d := t.table.known.get(); d != nil {
 			t.restrictions = d.Restrictions()
 		}
 		l.tables[part.Table] = t

@@ -62,33 +62,65 @@ func (o offsets) with(txns map[string]int64) offsets {
 	return next
 }
 
-// version describes the state that the log has reached, given its offsets. They are nil if the table does not exist.
-// The caller holds the turn.
-func (t *table) version(ctx context.Context, current offsets) (complete.Version, error) {
-	w, err := t.sink.writer(ctx)
-	if err != nil || current == nil {
-		return complete.Version{}, err
-	}
-	return complete.Version{Exists: true, Stored: complete.Parse(t.seenTime), Withdrawn: t.seenTime == complete.Unknown, Coverage: current.coverage(w)}, nil
+// ownVersion is the coverage and the time that one version of a table has for a writer.
+type ownVersion struct {
+	writer writer
+	complete.Version
 }
 
-// report passes the result of version to the watcher.
-func (t *table) report(ctx context.Context, current offsets) {
-	if t.watcher() == nil {
-		return
+func (v *view) own(w writer) *ownVersion {
+	if !v.exists() {
+		return &ownVersion{writer: w}
 	}
-	if v, err := t.version(ctx, current); err == nil {
-		t.watcher().Saw(t.name, v)
+	stored := v.state.Times[v.sink.shared.TimeKey()]
+	return &ownVersion{w, complete.Version{Exists: true, Stored: complete.Parse(stored), Withdrawn: stored == complete.Unknown, Coverage: v.offsets.coverage(w)}}
+}
+
+// report passes the version that was seen last to the watcher, if there is one. The caller holds the turn.
+func (t *table) report() {
+	if watcher := t.watcher(); watcher != nil {
+		watcher.Saw(t.name, t.seen.Version)
 	}
+}
+
+// noteSeen remembers the version for later polls, and reports it. The caller holds the turn.
+func (v *view) noteSeen(ctx context.Context) {
+	w, err := v.sink.writer(ctx)
+	if err != nil {
+		return // the next poll reports the error
+	}
+	v.seen = v.own(w)
+	v.report()
+}
+
+// currentVersion returns the latest version, and reports it. The state of an idle table stays parked. The caller holds
+// the turn.
+func (t *table) currentVersion(ctx context.Context) (none complete.Version, _ error) {
+	w, err := t.sink.writer(ctx)
+	if err != nil {
+		return none, err
+	}
+	if t.seen != nil && t.seen.writer == w {
+		same, err := t.log.ParkedIsCurrent(ctx)
+		if err != nil {
+			return none, err
+		}
+		if same {
+			t.report()
+			return t.seen.Version, nil
+		}
+	}
+	v, err := t.current(ctx)
+	if err != nil {
+		return none, err
+	}
+	return v.own(w).Version, nil
 }
 
 // Completeness implements lakehouse.Table.
 func (t *table) Completeness(ctx context.Context) (v complete.Version, err error) {
 	err = t.inTurn(ctx, func() error {
-		current, err := t.currentOffsets(ctx)
-		if err == nil {
-			v, err = t.version(ctx, current)
-		}
+		v, err = t.currentVersion(ctx)
 		return err
 	})
 	return v, err

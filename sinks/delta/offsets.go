@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/table/complete"
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/delta/internal/txlog"
 	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
@@ -210,9 +211,19 @@ func (o offsets) hasTwin(_ context.Context, p record.Partition, within record.Sp
 
 // round lets one look at the log serve a lane that asks about all of its partitions in turn.
 type round struct {
-	offsets offsets
-	expires time.Time
-	asked   map[feed]bool
+	coverage complete.Coverage
+	expires  time.Time
+	asked    map[record.Partition]bool
+}
+
+const roundAge = time.Second
+
+// beginRound returns a new round, which is freed when it expires. The caller holds the turn.
+func (t *table) beginRound(coverage complete.Coverage) *round {
+	r := &round{coverage, time.Now().Add(roundAge), map[record.Partition]bool{}}
+	t.asked.Store(r)
+	time.AfterFunc(roundAge, func() { t.asked.CompareAndSwap(r, nil) })
+	return r
 }
 
 // Coverage implements sinks.Sink.
@@ -221,41 +232,20 @@ func (s *Sink) Coverage(ctx context.Context, p record.Partition) (set record.Spa
 	if err := s.overrides.CheckShared(t, p.Topic); err != nil {
 		return set, t.Failure("open", err)
 	}
-	w, err := s.writer(ctx)
-	if err == nil {
-		err = t.inTurn(ctx, func() error {
-			f := feed{w, p}
-			if t.asked.asked[f] || !time.Now().Before(t.asked.expires) {
-				current, err := t.currentOffsets(ctx)
-				if err != nil {
-					return err
-				}
-				t.asked = round{current, time.Now().Add(time.Second), map[feed]bool{}}
+	err := t.inTurn(ctx, func() error {
+		r := t.asked.Load()
+		if r == nil || r.asked[p] || !time.Now().Before(r.expires) {
+			current, err := t.currentVersion(ctx)
+			if err != nil {
+				return err
 			}
-			set, t.asked.asked[f] = sinks.Prefix(t.asked.offsets[f]), true
-			return nil
-		})
-	}
+			r = t.beginRound(current.Coverage)
+		}
+		r.asked[p] = true
+		set = r.coverage[p].Clone()
+		return nil
+	})
 	return set, lakehouse.Failure(t, "read the coverage of", err)
-}
-
-// currentOffsets returns the offsets of the latest version. The state of an idle table stays parked. The caller holds
-// the turn.
-func (t *table) currentOffsets(ctx context.Context) (offsets, error) {
-	if t.seen != nil {
-		same, err := t.log.ParkedIsCurrent(ctx)
-		if same {
-			t.report(ctx, t.seen)
-		}
-		if same || err != nil {
-			return t.seen, err
-		}
-	}
-	v, err := t.current(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return v.offsets, nil
 }
 
 // Origins implements sinks.Inventory.

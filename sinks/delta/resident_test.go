@@ -89,6 +89,15 @@ func TestTheStateOfAnIdleTableIsPackedAndContinues(t *testing.T) {
 		if idle.log.State != nil || busy.log.State == nil {
 			t.Errorf("the idle table takes %d bytes, and the busy one %d", idle.log.Memory(), busy.log.Memory())
 		}
+		if got := must(s.Coverage(t.Context(), first[1].Partition)); got.String() != sinks.Prefix(1).String() || len(s.Warnings()) > 0 {
+			t.Errorf("the idle table covers %v, with the warnings %q", got, s.Warnings())
+		}
+		if idle.log.State != nil || idle.known.packed == nil || busy.known.packed != nil {
+			t.Error("after a poll and the status, the idle table is not the only one that is packed")
+		}
+		if seen := idle.LastSeen(); !seen.Written || !seen.Columns.Schema().Equals(busy.Columns().Schema()) {
+			t.Errorf("the idle table is described as %+v", seen)
+		}
 		restored, fresh := must(idle.snapshot(t.Context())), must(l.unopened().tableOf(first[1].Partition.Topic).snapshot(t.Context()))
 		if len(fresh.state.Files) == 0 || !reflect.DeepEqual(restored.state.Files, fresh.state.Files) {
 			t.Errorf("the idle table has the files %v, want %v", restored.state.Files, fresh.state.Files)

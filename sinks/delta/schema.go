@@ -146,7 +146,7 @@ func alter(operation string, d *definition.Definition, err error) (*change, erro
 
 // TryFit implements lakehouse.Table.
 func (t *table) TryFit(shape *column.Shape, partial bool) (mapping.Fit, error) {
-	d := t.known.Load()
+	d := t.known.get()
 	if d == nil {
 		c, err := t.create()
 		if err != nil {

@@ -29,8 +29,8 @@ type table struct {
 	sink  *Sink
 	name  string // its location, without a query
 	store txlog.Store
-	tag   string                      // in the names of the data files of a replacement
-	known atomic.Pointer[description] // nil until the table has been seen
+	tag   string // in the names of the data files of a replacement
+	known lastSeen
 	// parkable means that the state of its log counts against the limit of the sink's residents.
 	parkable bool
 	// committedAs is the name under which its committer is chosen. Deleted keys have that of their table.
@@ -41,10 +41,9 @@ type table struct {
 	turn     chan struct{} // held to use the fields below
 	log      txlog.Log
 	restored restoredOffsets
-	asked    round
-	seen     offsets // of the state of log, also while that is parked; nil if they are unknown
-	seenTime string  // the stored time through which that state is complete
-	examined int64   // the version at which maintenance was last started
+	asked    atomic.Pointer[round] // nil if there is none; its timer may clear it without the turn
+	seen     *ownVersion           // of the state of log, also while that is parked; nil if it is unknown
+	examined int64                 // the version at which maintenance was last started
 
 	files    fileCache
 	growth   growth
@@ -53,12 +52,6 @@ type table struct {
 	// With keep: latest:
 	index       *upsert.Index
 	deletedKeys *table // nil in that table itself
-}
-
-// description is what a load needs to know of a table before it commits.
-type description struct {
-	*definition.Definition
-	written bool // twgd has committed offsets
 }
 
 // view is one version of a table. It is valid only while its turn is held, unless it comes from snapshot.
@@ -92,15 +85,18 @@ func (t *table) Close() error {
 
 // LastSeen implements lakehouse.Table.
 func (t *table) LastSeen() *lakehouse.Description {
-	if d := t.known.Load(); d != nil {
+	if d := t.known.get(); d != nil {
 		return &lakehouse.Description{Columns: d.Columns, Written: d.written, Key: d.Metadata.Properties[keyProperty]}
 	}
 	return nil
 }
 
+// WasSeen implements lakehouse.Table.
+func (t *table) WasSeen() bool { return t.known.exists() }
+
 // Columns implements tablesink.Table.
 func (t *table) Columns() *mapping.Table {
-	if d := t.known.Load(); d != nil {
+	if d := t.known.get(); d != nil {
 		return d.Columns
 	}
 	return t.sink.unborn
@@ -108,7 +104,7 @@ func (t *table) Columns() *mapping.Table {
 
 // Partitioning implements tablesink.Table.
 func (t *table) Partitioning() []mapping.Term {
-	d := t.known.Load()
+	d := t.known.get()
 	if d == nil || d.Metadata.Properties[definition.Pending] != "" {
 		return t.options.Terms
 	}
@@ -150,26 +146,23 @@ func (t *table) current(ctx context.Context) (*view, error) {
 
 // see returns the version that the log has reached.
 func (t *table) see(ctx context.Context) (v *view, err error) {
-	v, t.asked = &view{table: t, state: t.log.State}, round{}
+	v = &view{table: t, state: t.log.State}
+	t.asked.Store(nil)
+	t.seen = nil
 	if v.state.Version < 0 {
-		t.known.Store(nil)
-		t.report(ctx, nil)
+		t.known.clear()
+		v.noteSeen(ctx)
 		return v, nil
 	}
 	if v.offsets, err = t.offsetsOf(ctx, v.state); err != nil {
 		return nil, err
 	}
-	v.description = &description{written: len(v.offsets) > 0}
-	// Layouts and conversions are cached by the identity of the columns.
-	if old := t.known.Load(); old != nil && reflect.DeepEqual(old.Protocol, v.state.Protocol) && reflect.DeepEqual(old.Metadata, v.state.Metadata) {
-		v.Definition = old.Definition
-	} else if v.Definition, err = definition.Of(v.state.Protocol, v.state.Metadata); err != nil {
+	v.description, err = t.known.see(v.state, len(v.offsets) > 0)
+	if err != nil {
 		return nil, blocked("%v", err)
 	}
-	t.known.Store(v.description)
 	t.growth.noteVersion(&t.log)
-	t.seen, t.seenTime = v.offsets, v.state.Times[t.sink.shared.TimeKey()]
-	t.report(ctx, v.offsets)
+	v.noteSeen(ctx)
 	return v, nil
 }
 

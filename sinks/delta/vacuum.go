@@ -37,7 +37,7 @@ func (v *view) vacuumDue(checkpoint bool) bool {
 // vacuum deletes twgd's files that no version within the retention has, and expired log entries. It leaves the files
 // of other engines to them, since it cannot keep them from committing one.
 func (t *table) vacuum(ctx context.Context) error {
-	d := t.known.Load()
+	d := t.known.get()
 	if d == nil {
 		return nil
 	}

@@ -22,17 +22,20 @@ var _ ability.TableConfigurer = (*Config)(nil)
 
 // CompareTables implements ability.TableConfigurer.
 func (c *Config) CompareTables(ctx context.Context, topics []string) (ability.TableDifferences, error) {
-	views, err := withTables(ctx, c, topics, func(ctx context.Context, t *table) (*view, error) {
-		_, err := t.load(ctx)
+	tables, err := withTables(ctx, c, topics, func(ctx context.Context, t *table) (*comparison, error) {
+		v, err := t.load(ctx)
 		if isAbsent(err) {
 			return nil, nil
 		}
-		return t.known(), lakehouse.Failure(t, "read the properties of", err)
+		if err != nil {
+			return nil, t.Failure("read the properties of", err)
+		}
+		return v.compareWithPreferences(), nil
 	})
 	if err != nil {
 		return ability.TableDifferences{}, err
 	}
-	return differences(slices.DeleteFunc(views, func(v *view) bool { return v == nil })), nil
+	return differences(slices.DeleteFunc(tables, func(t *comparison) bool { return t == nil })), nil
 }
 
 // ConfigureTables implements ability.TableConfigurer.
@@ -67,7 +70,7 @@ func isAbsent(err error) bool { return errors.Is(err, catalog.ErrNotFound) }
 
 // withTables calls work for the table of each topic, several at a time. It makes no request if the sink has no preferences.
 func withTables[R any](ctx context.Context, c *Config, topics []string, work func(context.Context, *table) (R, error)) ([]R, error) {
-	if len(c.Properties)+len(c.SortBy) == 0 {
+	if !c.hasPreferences() {
 		return nil, nil
 	}
 	s, err := newSink(*c, sinks.Deps{})
@@ -87,51 +90,68 @@ func withTables[R any](ctx context.Context, c *Config, topics []string, work fun
 	return guard.Collect(ctx, guard.Requests, tables, work)
 }
 
-// differences compares tables of one sink with its preferences.
-func differences(views []*view) ability.TableDifferences {
-	edits, refusals, waiting := lakehouse.TableNotes{}, lakehouse.TableNotes{}, lakehouse.TableNotes{}
-	for _, v := range views {
-		d := v.sink.preferences.compare(v.meta)
-		edits.Add(v.Name(), d.edits...)
-		if d.refusal != "" {
-			refusals.Add(v.Name(), d.refusal)
-		}
-		if len(d.missingSortColumns) > 0 && len(v.writers()) > 0 {
-			waiting.Add(v.Name(), "sort_by has no effect until the column "+d.missingSortColumns[0]+" appears; check its name")
+// comparison is how one table differs from the preferences of its sink.
+type comparison struct {
+	table              string
+	written            bool // twgd has committed to it
+	edits              []string
+	refusal            string
+	missingSortColumns []string
+	unusedProperties   []string // those of columns that it lacks, in order
+}
+
+func (v *view) compareWithPreferences() *comparison {
+	preferences := v.sink.preferences
+	d := preferences.compare(v.meta)
+	c := &comparison{table: v.Name(), written: len(v.writers()) > 0, edits: d.edits, refusal: d.refusal, missingSortColumns: d.missingSortColumns}
+	used := preferences.propertiesFor(v.meta.Schema())
+	for _, name := range slices.Sorted(maps.Keys(preferences.properties)) {
+		if used[name] == "" {
+			c.unusedProperties = append(c.unusedProperties, name)
 		}
 	}
-	return ability.TableDifferences{Edits: edits.Lines(), Refusals: refusals.Lines(), Waiting: append(waiting.Lines(), unusedProperties(views)...)}
+	return c
+}
+
+// differences sums up the comparisons of the tables of one sink.
+func differences(tables []*comparison) ability.TableDifferences {
+	edits, refusals, waiting := lakehouse.TableNotes{}, lakehouse.TableNotes{}, lakehouse.TableNotes{}
+	for _, t := range tables {
+		edits.Add(t.table, t.edits...)
+		if t.refusal != "" {
+			refusals.Add(t.table, t.refusal)
+		}
+		if len(t.missingSortColumns) > 0 && t.written {
+			waiting.Add(t.table, "sort_by has no effect until the column "+t.missingSortColumns[0]+" appears; check its name")
+		}
+	}
+	return ability.TableDifferences{Edits: edits.Lines(), Refusals: refusals.Lines(), Waiting: append(waiting.Lines(), unusedProperties(tables)...)}
 }
 
 // unusedProperties describes the properties of columns that none of the tables has, once one of them has rows. With a
 // table per topic, a column is often meant for only some.
-func unusedProperties(views []*view) (lines []string) {
-	if !slices.ContainsFunc(views, func(v *view) bool { return len(v.writers()) > 0 }) {
+func unusedProperties(tables []*comparison) (lines []string) {
+	if !slices.ContainsFunc(tables, func(t *comparison) bool { return t.written }) {
 		return nil
 	}
-	preferences := views[0].sink.preferences
-	used := map[string]string{}
-	for _, v := range views {
-		maps.Copy(used, preferences.propertiesFor(v.meta.Schema()))
-	}
-	for _, name := range slices.Sorted(maps.Keys(preferences.properties)) {
-		if used[name] == "" {
+	for _, name := range tables[0].unusedProperties {
+		used := slices.ContainsFunc(tables, func(t *comparison) bool { return !slices.Contains(t.unusedProperties, name) })
+		if !used {
 			lines = append(lines, "the property "+name+" has no effect until its column appears; check its name")
 		}
 	}
 	return lines
 }
 
-// preferenceWarnings describes how the tables that the sink has seen differ from its preferences.
-func (s *Sink) preferenceWarnings() []string {
-	if len(s.config.Properties)+len(s.config.SortBy) == 0 {
-		return nil
+// preferenceWarnings describes how some tables differ from the preferences of their sink.
+func preferenceWarnings(tables []facts) []string {
+	var compared []*comparison
+	for _, t := range tables {
+		if t.comparison != nil {
+			compared = append(compared, t.comparison)
+		}
 	}
-	var views []*view
-	for _, t := range s.shared.Seen() {
-		views = append(views, t.(*table).known())
-	}
-	return warningsAbout(differences(views))
+	return warningsAbout(differences(compared))
 }
 
 func warningsAbout(d ability.TableDifferences) (warnings []string) {
@@ -143,7 +163,7 @@ func warningsAbout(d ability.TableDifferences) (warnings []string) {
 
 // warnOfPreferences logs how a table that is about to get rows differs from the preferences.
 func (v *view) warnOfPreferences() {
-	found := differences([]*view{v})
+	found := differences([]*comparison{v.compareWithPreferences()})
 	if v.sink.perTopic() { // the status tells whether any table has the columns
 		found.Waiting = nil
 	}

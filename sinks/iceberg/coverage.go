@@ -253,5 +253,15 @@ func (t *table) covered(ctx context.Context, p record.Partition) (none record.Sp
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s.expires, t.sweep = time.Now().Add(sweepAge), s
+	time.AfterFunc(sweepAge, func() { t.endSweep(s) })
 	return s.coverage[p].Clone(), nil
+}
+
+// endSweep frees a sweep that has expired.
+func (t *table) endSweep(s *sweep) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.sweep == s {
+		t.sweep = nil
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/stream-arrow/twgd/internal/client/iceberg/catalog"
 	"github.com/stream-arrow/twgd/internal/client/iceberg/metafile"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/sinks"
@@ -16,17 +17,21 @@ const deleteAfterCommit = "write.metadata.delete-after-commit.enabled"
 
 // metadataFileWarnings names the tables that another program has created without deleteAfterCommit. Any value of the
 // property, in the table or in the sink's options, counts as a decision.
-func (s *Sink) metadataFileWarnings() []string {
+func (s *Sink) metadataFileWarnings(tables []facts) []string {
 	if s.known.Expires || s.known.DeletesFiles || s.config.Properties[deleteAfterCommit] != "" {
 		return nil
 	}
 	growing := lakehouse.TableNotes{}
-	for _, t := range s.shared.Seen() {
-		if m := t.(*table).known().meta; m.Properties[deleteAfterCommit] == "" && !m.HiddenHistory && !strings.EqualFold(m.Properties["gc.enabled"], "false") {
-			growing.Add(t.Name(), "each commit leaves a metadata file behind; add properties: {"+deleteAfterCommit+`: "true"} to the sink, and run `+"`twgd apply`")
+	for _, t := range tables {
+		if t.keepsMetadataFiles {
+			growing.Add(t.name, "each commit leaves a metadata file behind; add properties: {"+deleteAfterCommit+`: "true"} to the sink, and run `+"`twgd apply`")
 		}
 	}
 	return growing.Lines()
+}
+
+func keepsMetadataFiles(m *catalog.Metadata) bool {
+	return m.Properties[deleteAfterCommit] == "" && !m.HiddenHistory && !strings.EqualFold(m.Properties["gc.enabled"], "false")
 }
 
 // review looks at a scratch table for what a catalog keeps of each commit.

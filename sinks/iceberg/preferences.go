@@ -25,6 +25,8 @@ type preferences struct {
 	sortBy     []mapping.SortKey
 }
 
+func (c *Config) hasPreferences() bool { return len(c.Properties)+len(c.SortBy) > 0 }
+
 func (c *Config) preferences() (preferences, error) {
 	p := preferences{properties: c.Properties}
 	for _, text := range c.SortBy {

@@ -74,17 +74,17 @@ func (s *Sink) unreadable(formatVersion int) bool {
 // Warnings implements sinks.Warner. It names the existing tables that the service cannot read, or would damage.
 // It also names those that differ from the options properties and sort_by, and those that keep all metadata files.
 func (s *Sink) Warnings() (out []string) {
-	for _, t := range s.shared.Seen() {
-		v := t.(*table).known()
-		if s.known.DeletesFiles && v.coverageSize() > maxInProperty/2 {
+	tables := s.seenFacts()
+	for _, t := range tables {
+		if s.known.DeletesFiles && t.coverageSize > maxInProperty/2 {
 			out = append(out, fmt.Sprintf("table %s has so many partitions that the sink's coverage needs, or will soon need, a file that no snapshot names; "+
-				"%s removes such files if the table gets no commit for days, which blocks the sink until `twgd apply` repairs the table; give each topic its own table", t.Name(), s.known.Title))
+				"%s removes such files if the table gets no commit for days, which blocks the sink until `twgd apply` repairs the table; give each topic its own table", t.name, s.known.Title))
 		}
-		if s.unreadable(v.meta.FormatVersion) {
-			out = append(out, fmt.Sprintf("table %s has format version 2, whose delete files %s cannot read; set its property format-version to 3, and rebuild the sink", t.Name(), s.known.Title))
+		if s.unreadable(t.formatVersion) {
+			out = append(out, fmt.Sprintf("table %s has format version 2, whose delete files %s cannot read; set its property format-version to 3, and rebuild the sink", t.name, s.known.Title))
 		}
 	}
-	return slices.Concat(out, s.preferenceWarnings(), s.metadataFileWarnings())
+	return slices.Concat(out, preferenceWarnings(tables), s.metadataFileWarnings(tables))
 }
 
 // partitionWarnings names the items of partition_by that the service may refuse.

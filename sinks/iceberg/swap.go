@@ -144,7 +144,7 @@ func (s *survey) Check(ctx context.Context, l lakehouse.Layout) error {
 // Seed implements lakehouse.Surveyed.
 func (s *survey) Seed(ctx context.Context, to lakehouse.Table, l lakehouse.Layout) error {
 	staged := to.(*table)
-	staged.latest = nil // it may be that of a discarded replacement with the same schema id
+	staged.latest = lastSeen{} // it may be that of a discarded replacement with the same schema id
 	change, err := s.define(l)
 	if err != nil {
 		return err

@@ -47,7 +47,7 @@ type table struct {
 	specCheck sync.Once // compares the table's partitioning with partition_by
 
 	mu      sync.Mutex
-	latest  *view // nil until the table has been seen
+	latest  lastSeen
 	commits int64 // that were sent
 	sweep   *sweep
 	upkeep  tableUpkeep
@@ -158,33 +158,6 @@ func (t *table) loaded(response *catalog.Table, err error) (*view, error) {
 	credentials.Metadata = nil
 	t.access.Keep(&credentials)
 	return t.see(response.Metadata), nil
-}
-
-// known returns the latest version that was seen, or nil. It lacks the earlier snapshots: each transaction loads
-// the table anyway, and the histories of a thousand tables would take too much memory.
-func (t *table) known() *view {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.latest
-}
-
-func (t *table) see(m *catalog.Metadata) *view {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	v := &view{table: t, meta: m}
-	if old := t.latest; old != nil && old.meta.UUID == m.UUID && old.meta.CurrentSchemaID == m.CurrentSchemaID &&
-		old.meta.LastColumnID == m.LastColumnID && len(old.meta.Schemas) == len(m.Schemas) {
-		v.columns, v.tree = old.columns, old.tree
-	} else {
-		v.columns = t.sink.columnsOf(m)
-		offset, _ := v.columns.Column("__kafka_offset")
-		v.tree = snapshots.Tree{Store: t.files, Cache: &t.sink.manifests, Bounded: offset.ID}
-		if t.stage != nil {
-			v.tree.Store, v.tree.Unnumbered = t.stage, true
-		}
-	}
-	t.latest = &view{table: t, meta: m.WithoutHistory(), columns: v.columns, tree: v.tree}
-	return v
 }
 
 // maxSteps bounds the commits of one transaction, including those that lose to other writers.

@@ -59,7 +59,7 @@ func New[T Table](format string, deps *sinks.Deps, o tablesink.Options, tableOf 
 	return s, Front{shared: s}
 }
 
-// IdleAfter returns how long a table must be without new rows until its sink frees what it keeps for the next commit.
+// IdleAfter returns how long a table must be without new rows until its sink frees or packs what it keeps for the next commit.
 // The table of a deleted topic stays idle forever.
 func IdleAfter(rollAge time.Duration) time.Duration { return max(time.Minute, 5*rollAge) }
 
@@ -104,7 +104,7 @@ func (s *Shared) Seen() (tables []Table) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(s.tables)) {
-		if t := s.tables[name]; t.LastSeen() != nil {
+		if t := s.tables[name]; t.WasSeen() {
 			tables = append(tables, t)
 		}
 	}

@@ -21,6 +21,8 @@ type Table interface {
 	Options() *TableOptions
 	// LastSeen describes the latest version that was read, without a request. It returns nil if there is none.
 	LastSeen() *Description
+	// WasSeen reports whether LastSeen has a result. Unlike that, it leaves the version of an idle table packed.
+	WasSeen() bool
 	// Maintain does the maintenance that is due. Unlike the other methods, it applies Failure to its errors.
 	Maintain(context.Context) error
 	// MaintainLatest is like Maintain, but first reads the versions that other nodes have committed.

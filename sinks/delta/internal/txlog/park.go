@@ -1,23 +1,21 @@
 package txlog
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"os"
 
-	"github.com/klauspost/compress/s2"
-
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/process/scratch"
+	"github.com/stream-arrow/twgd/sinks/internal/packed"
 )
 
-// parked is a State whose files and recent tombstones are in a temporary file, or compressed in memory.
+// parked is a State that is in a temporary file, or compressed in memory.
 type parked struct {
-	head   State    // without Files and the recent tombstones
-	file   *os.File // nil if they are in packed
+	head   State    // without the parts that appendState encodes
+	file   *os.File // nil if these are in packed
 	size   int      // of file
-	packed []byte
+	packed packed.Bytes
 }
 
 // These estimate the memory of an action in a State: without its statistics, and with them.
@@ -44,7 +42,7 @@ func (l *Log) Park(dir string) error {
 	if err != nil {
 		return err
 	}
-	data := appendFiles(nil, l.State)
+	data := appendState(nil, l.State)
 	if _, err := file.Write(data); err != nil {
 		return errors.Join(scratch.Explain(dir, err), file.Close())
 	}
@@ -55,12 +53,19 @@ func (l *Log) Park(dir string) error {
 // Pack is like Park, but compresses the state in memory, so that a small one needs no open file.
 func (l *Log) Pack() {
 	if l.State != nil {
-		l.park(parked{packed: bytes.Clone(s2.EncodeBetter(nil, appendFiles(nil, l.State)))}) // the clone has no spare capacity
+		l.park(parked{packed: packed.Compress(appendState(nil, l.State))})
 	}
 }
 
 func (l *Log) park(p parked) {
 	p.head = *l.State
+	if p.head.Metadata != nil {
+		metadata := *p.head.Metadata // other states share the original
+		metadata.Schema = ""
+		p.head.Metadata = &metadata
+	}
+	p.head.Txns = nil
+	p.head.Times = nil
 	p.head.Files = nil
 	p.head.removed.recent = nil
 	l.parked = &p
@@ -69,7 +74,7 @@ func (l *Log) park(p parked) {
 
 func (p *parked) read() ([]byte, error) {
 	if p.file == nil {
-		return s2.Decode(nil, p.packed)
+		return p.packed.Expand()
 	}
 	data := make([]byte, p.size)
 	_, err := p.file.ReadAt(data, 0)
@@ -84,7 +89,7 @@ func (l *Log) Unpark() {
 	}
 	defer l.Close()
 	data, err := p.read()
-	if err == nil && readFiles(data, &p.head) == nil {
+	if err == nil && readState(data, &p.head) == nil {
 		l.State = &p.head
 	}
 }

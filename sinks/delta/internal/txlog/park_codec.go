@@ -6,9 +6,23 @@ import (
 	"github.com/stream-arrow/twgd/internal/format/binenc"
 )
 
-// This file encodes the files and recent tombstones of a parked state. Only the process that wrote them reads them.
+// This file encodes the schema, txn actions, times, files and recent tombstones of a parked state. Only the process that wrote them reads them.
 
-func appendFiles(b []byte, s *State) []byte {
+func appendState(b []byte, s *State) []byte {
+	if s.Metadata != nil {
+		b = binenc.AppendText(b, s.Metadata.Schema)
+	}
+	b = binary.AppendUvarint(b, uint64(len(s.Txns)))
+	for _, txn := range s.Txns {
+		b = binenc.AppendText(b, txn.App)
+		b = binary.AppendVarint(b, txn.Version)
+		b = appendOptionalInt(b, txn.Updated)
+	}
+	b = binenc.AppendBool(b, s.Times != nil)
+	b = binary.AppendUvarint(b, uint64(len(s.Times)))
+	for key, value := range s.Times {
+		b = binenc.AppendText(binenc.AppendText(b, key), value)
+	}
 	b = binary.AppendUvarint(b, uint64(len(s.Files)))
 	for _, a := range s.Files {
 		b = appendAdd(b, a)
@@ -20,9 +34,26 @@ func appendFiles(b []byte, s *State) []byte {
 	return b
 }
 
-func readFiles(data []byte, s *State) error {
+// readState completes the head of a parked state.
+func readState(data []byte, s *State) error {
 	r := binenc.NewReader(data)
+	if s.Metadata != nil {
+		s.Metadata.Schema = readText(r)
+	}
 	n := readCount(r)
+	s.Txns = make(map[string]*Txn, n)
+	for range n {
+		txn := &Txn{App: readText(r), Version: r.Varint(), Updated: readOptionalInt[int64](r)}
+		s.Txns[txn.App] = txn
+	}
+	if r.Bool() {
+		s.Times = map[string]string{}
+	}
+	for n = readCount(r); n > 0 && s.Times != nil; n-- {
+		key := readText(r)
+		s.Times[key] = readText(r)
+	}
+	n = readCount(r)
 	s.Files = make(map[string]*Add, n)
 	for range n {
 		a := readAdd(r)

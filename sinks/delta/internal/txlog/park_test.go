@@ -20,6 +20,8 @@ func filled(t reflect.Type, next *int64) reflect.Value {
 		v.Set(reflect.MakeMap(t))
 		v.SetMapIndex(filled(t.Key(), next), filled(t.Elem(), next))
 		v.SetMapIndex(filled(t.Key(), next), reflect.Zero(t.Elem()))
+	case reflect.Slice:
+		v.Set(reflect.Append(v, filled(t.Elem(), next)))
 	case reflect.String:
 		v.SetString("a%20\xff" + string(rune('A'+*next)))
 	case reflect.Bool:
@@ -34,6 +36,11 @@ func stateWithAllFields() *State {
 	var next int64
 	s := newState()
 	s.Version = 7
+	s.Metadata = filled(reflect.TypeFor[*Metadata](), &next).Interface().(*Metadata)
+	s.Times = map[string]string{"sink": "2026-01-02T03:04:05Z"}
+	for _, txn := range []*Txn{filled(reflect.TypeFor[*Txn](), &next).Interface().(*Txn), {App: "bare"}} {
+		s.Txns[txn.App] = txn
+	}
 	for _, a := range []*Add{filled(reflect.TypeFor[*Add](), &next).Interface().(*Add), {Path: "bare"}, {Path: "file:/empty", Partition: map[string]*string{}, BaseRowID: new(int64)}} {
 		s.Files[identify(a.Path, nil).Path] = a
 	}
@@ -81,13 +88,13 @@ func TestAnUnreadableParkedStateIsNotUsed(t *testing.T) {
 }
 
 func FuzzParkedFiles(f *testing.F) {
-	f.Add(appendFiles(nil, stateWithAllFields()))
+	f.Add(appendState(nil, stateWithAllFields()))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		var first, second State
-		if readFiles(data, &first) != nil {
+		first, second := State{Metadata: &Metadata{}}, State{Metadata: &Metadata{}}
+		if readState(data, &first) != nil {
 			return
 		}
-		if err := readFiles(appendFiles(nil, &first), &second); err != nil || !reflect.DeepEqual(first, second) {
+		if err := readState(appendState(nil, &first), &second); err != nil || !reflect.DeepEqual(first, second) {
 			t.Errorf("%+v becomes %+v: %v", first, second, err)
 		}
 	})
