@@ -18,6 +18,7 @@ import (
 type sourceTable struct {
 	earliest   fold.Position
 	begin, end fold.Position // the latest bounds of its snapshots
+	unmarked   fold.Position // its latest record that does not tell whether it is part of a snapshot
 	alone      bool          // begin is also the end, and has no mark of a first record
 	// since has, for each partition, the table's first record that its own truncates and snapshots have left.
 	since map[*record.Partition]fold.Position
@@ -33,6 +34,8 @@ type snapshotFacts struct {
 	lacking      int64         // rows that precede the snapshot
 	keys         []string      // of some of them
 	emptied      fold.Position // a record whose row an event of another table has removed
+	unmarked     fold.Position // a record after begin that does not tell whether it is part of a snapshot
+	replaces     bool          // decode.value.snapshots is replace
 
 	covered map[int32]int64 // the end of the compared offsets of each partition
 }
@@ -57,6 +60,9 @@ func (p *latestPartition) noteOrigin(id compare.Identity, at fold.Position) {
 	s := p.table.sourceTable(p.Partition.Topic, origin.Table)
 	if s.earliest.Partition == nil || s.earliest.After(at) {
 		s.earliest = at
+	}
+	if origin.Stage == compare.Unmarked {
+		s.unmarked = laterOf(s.unmarked, at)
 	}
 	if origin.Stage == compare.LastInSnapshot {
 		s.end = laterOf(s.end, at)
@@ -106,7 +112,8 @@ func (t *latestTable) checkSnapshots(ctx context.Context) error {
 	}
 	for topic, tables := range t.sources {
 		partitions := t.ofTopic(topic)
-		f := &snapshotFacts{covered: map[int32]int64{}}
+		unmarked := adoptUnnamed(tables)
+		f := &snapshotFacts{covered: map[int32]int64{}, replaces: t.Decode.Unwrap.ReplacesOnSnapshot}
 		expired := false
 		for _, p := range partitions {
 			f.covered[p.Partition.Number] = max(f.covered[p.Partition.Number], hull(p.covered).To)
@@ -116,11 +123,14 @@ func (t *latestTable) checkSnapshots(ctx context.Context) error {
 		for _, s := range tables {
 			f.begin = laterOf(f.begin, s.begin)
 			f.complete = s.hasEnded() && !slices.ContainsFunc(partitions, func(p *latestPartition) bool { return p.awaits(s.end) })
-			f.beyondOption = s.alone || t.Decode.Unwrap.ReplacesOnSnapshot
+			f.beyondOption = s.alone || f.replaces
 			repeated = repeated || s.begin.Partition != nil && (expired || precedes(s.earliest, s.begin))
 			if len(tables) > 1 {
 				f.emptied = laterOf(f.emptied, t.removedByOther(s))
 			}
+		}
+		if unmarked.After(f.begin) {
+			f.unmarked = unmarked
 		}
 		f.merged = repeated && len(tables) > 1
 		if repeated && !f.merged {
@@ -131,6 +141,24 @@ func (t *latestTable) checkSnapshots(ctx context.Context) error {
 		partitions[0].values.snapshots = f
 	}
 	return nil
+}
+
+// adoptUnnamed counts the records that name no table as those of the topic's other tables, if it has any. They are from
+// before the connector added that field. It returns the latest unmarked record, which is always one of them.
+func adoptUnnamed(tables map[string]*sourceTable) (unmarked fold.Position) {
+	unnamed := tables[compare.UnnamedTable]
+	if unnamed == nil {
+		return unmarked
+	}
+	if len(tables) > 1 {
+		delete(tables, compare.UnnamedTable)
+	}
+	for _, s := range tables {
+		if s.earliest.After(unnamed.earliest) {
+			s.earliest = unnamed.earliest
+		}
+	}
+	return unnamed.unmarked
 }
 
 // hasEnded reports whether the table's latest snapshot is complete.

@@ -2,6 +2,7 @@ package audit
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/stream-arrow/twgd/internal/change"
@@ -31,6 +32,9 @@ func (j *judge) snapshots(sink, topic string, s *snapshotFacts) {
 			"let the router add its field to the keys, have the source send those tables again, and then run %s", termtext.Line(topic), sink, accept(f.Kind))
 		j.report.Findings = append(j.report.Findings, f)
 	}
+	if s.unmarked.Partition != nil {
+		j.unmarkedEvents(sink, s)
+	}
 	if !s.merged && s.lacking == 0 {
 		return
 	}
@@ -48,6 +52,19 @@ func (j *judge) snapshots(sink, topic string, s *snapshotFacts) {
 		j.report.Findings = append(j.report.Findings, f)
 		keys := limitedTexts{texts: s.keys, more: int(f.Count) - len(s.keys)} // a finding's text may be stored, so it has no keys
 		j.note("the keys that sink %s keeps, although %s lacks them:\n  %s", sink, snapshot, strings.Join(keys.all(), "\n  "))
+	}
+}
+
+// unmarkedEvents reports that a topic may have snapshots which its records do not show. That fails no audit, because
+// the records need not be Debezium's, unless the configuration says so.
+func (j *judge) unmarkedEvents(sink string, s *snapshotFacts) {
+	text := fmt.Sprintf("sink %s was not searched for rows that a later snapshot lacks, because records lack the fields __op and __source_snapshot; "+
+		"if they are Debezium's flattened events, set add.fields=op,table,source.snapshot in ExtractNewRecordState, and take a snapshot", sink)
+	if s.replaces {
+		j.strictly(findingAt(*s.unmarked.Partition, "uncompared", sink), "%s; until then, decode.value.snapshots: replace has no effect on topic %s",
+			text, termtext.Line(s.unmarked.Partition.Topic))
+	} else if !slices.Contains(j.report.Notes, text) {
+		j.note("%s", text)
 	}
 }
 

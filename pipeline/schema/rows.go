@@ -143,6 +143,9 @@ func (d *BatchDecoder) DecodeSlice(b *sinks.Batch, bounds Bounds) (values *colum
 			added = append(added, keys.Root())
 		}
 	}
+	if d.Unwrap.Replica && !d.Unwrap.hasOperation() {
+		d.findFlattenedBounds(t, values)
+	}
 	if d.Unwrap.FindsUnchanged() {
 		d.judgeWholeTableEvents(values.Shape(), keyShape)
 		d.fillChanges(values.Rows())

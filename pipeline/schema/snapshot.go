@@ -13,6 +13,9 @@ func (c *Config) CompleteSnapshots(d *config.File, path string) {
 	if c.Value.Unwrap != "" {
 		d.Problem(path+".value.unwrap", config.Problem{Text: "a snapshot has plain rows; remove unwrap or the source's snapshot"})
 	}
+	if c.Value.Snapshots == "replace" {
+		d.Problem(path+".value.snapshots", config.Problem{Text: "applies only to Debezium's events; each snapshot of this source already replaces the rows"})
+	}
 	if c.Key.Given() {
 		d.Problem(path+".key", config.Problem{Text: "the keys of a snapshot are not decoded; set key and key_from: value on the sinks"})
 	}

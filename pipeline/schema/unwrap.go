@@ -63,7 +63,7 @@ func (v *ValueConfig) completeUnwrap(d *config.File, path string) {
 	case !d.Given(path+".others") && v.Format != "avro":
 		v.Others = "infer"
 	}
-	if v.UnavailableValue != "" && (v.key || v.Registry == "" && v.Format != "json" && v.Format != "avro") {
+	if v.UnavailableValue != "" && !v.mayBeChangeEvent() {
 		d.Problem(path+".unavailable_value", config.Problem{Text: "applies only to values in JSON or Avro"})
 	} else if strings.HasPrefix(v.UnavailableValue, "hex:") {
 		d.Problem(path+".unavailable_value", config.Problem{Text: "the hex: form is not supported; set a text placeholder in the connector"})
@@ -71,8 +71,8 @@ func (v *ValueConfig) completeUnwrap(d *config.File, path string) {
 	if d.Given(path+".truncates") && v.Truncates != "reject" && (v.key || v.Unwrap != "debezium") {
 		d.Problem(path+".truncates", config.Problem{Text: "applies only to values with unwrap: debezium"})
 	}
-	if v.Snapshots == "replace" && (v.key || v.Unwrap != "debezium") {
-		d.Problem(path+".snapshots", config.Problem{Text: "applies only to values with unwrap: debezium"})
+	if v.Snapshots == "replace" && !v.mayBeChangeEvent() {
+		d.Problem(path+".snapshots", config.Problem{Text: "applies only to values in JSON or Avro"})
 	}
 	if v.Nulls == "default" && v.Registry == "" && v.Format != "avro" && v.Unwrap == "" {
 		d.Problem(path+".nulls", config.Problem{Text: "needs a schema with defaults: format: avro, a registry, or unwrap"})
@@ -82,6 +82,11 @@ func (v *ValueConfig) completeUnwrap(d *config.File, path string) {
 			d.Problem(path+".columns."+name, config.Problem{Text: "reserved column name with " + u.setting() + "; without a declaration, the field is stored in " + column.Extra})
 		}
 	}
+}
+
+// mayBeChangeEvent reports whether the configuration is for values in an encoding that Debezium writes.
+func (v *ValueConfig) mayBeChangeEvent() bool {
+	return !v.key && (v.Registry != "" || v.Format == "json" || v.Format == "avro")
 }
 
 func (v *ValueConfig) unwrapping() Unwrapping {

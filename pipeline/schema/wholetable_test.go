@@ -1,8 +1,10 @@
 package schema
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 )
 
@@ -41,5 +43,49 @@ func TestReplicaRefusesATruncateIfARouterHasExtendedTheKeys(t *testing.T) {
 		v := valuesOf(t, `{key: {format: json}, value: {format: json, unwrap: debezium, truncates: `+c.truncates+`}}`).ForReplica(nil)
 		cells(t, v.Decoder(false), keyed(c.key, event("c", `{"id":1,"day":2}`)))
 		same(t, cells(t, v.Decoder(false), keyed("", `{"op":"t"}`)), c.want) // as after a restart
+	}
+}
+
+func TestReplicaMarksTheBoundsOfSnapshotsInFlattenedEvents(t *testing.T) {
+	const withFields = `{"type":"struct","fields":[{"type":"int32","field":"id"},{"type":"string","field":"__op"},{"type":"string","field":"__source_snapshot"}]}`
+	for name, c := range map[string]struct{ options, schema, field string }{
+		"with a schema":     {", unwrap: connect", withFields, "__source_snapshot"},
+		"inferred columns":  {", unwrap: connect", "null", "__snapshot"},
+		"columns of JSON":   {", others: json", "", "__source_snapshot"},
+		"members of _extra": {", columns: {id: bigint}", "", "__source_snapshot"},
+	} {
+		var pairs []string
+		for _, event := range [][2]string{{"r", "first"}, {"r", "true"}, {"r", "last_in_data_collection"}, {"r", "incremental"}, {"u", "last"}} {
+			row := fmt.Sprintf(`{"id":1,"__op":%q,%q:%q}`, event[0], c.field, event[1])
+			if c.schema != "" {
+				row = enveloped(c.schema, row)
+			}
+			pairs = append(pairs, "", row)
+		}
+		replacing := valuesOf(t, `{value: {format: json, snapshots: replace`+c.options+`}}`)
+		log := logged(replacing)
+		var bounds []string
+		for _, row := range cells(t, replacing.ForReplica(nil).Decoder(false), keyed(pairs...)) {
+			_, bound, _ := strings.Cut(row, "_twg_snapshot=")
+			bounds = append(bounds, bound)
+		}
+		if !slices.Equal(bounds, []string{`"b"`, "", `"e"`, "", ""}) || strings.Contains(log.String(), "no effect") {
+			t.Errorf("%s: the bounds are %q, and the log has %s", name, bounds, log)
+		}
+
+		keeping := valuesOf(t, `{value: {format: json`+c.options+`}}`).ForReplica(nil).Decoder(false)
+		cells(t, keeping, keyed(pairs...))
+		if rows := keeping.UnappliedSnapshots(); !slices.Equal(rows, []int{0}) {
+			t.Errorf("%s: snapshots begin at the rows %v", name, rows)
+		}
+	}
+}
+
+func TestReplacingOnSnapshotsWarnsOfRecordsWithoutMarks(t *testing.T) {
+	v := valuesOf(t, `{value: {format: json, unwrap: connect, snapshots: replace}}`)
+	log := logged(v)
+	cells(t, v.ForReplica(nil).Decoder(false), keyed("", `{"id":1,"__op":"r"}`))
+	if !strings.Contains(log.String(), "add.fields=op,table,source.snapshot") {
+		t.Errorf("the log has %s", log)
 	}
 }

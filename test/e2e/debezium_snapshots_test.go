@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"encoding/json"
 	"fmt"
 	"regexp"
 	"strings"
@@ -113,6 +114,54 @@ func TestRowsThatASecondSnapshotLacksAreReportedAndRemovedOnRequest_Long(t *test
 	r.twgd(0, "run --once")
 	r.follow(r.twgd(3, "audit --values", "sink SINK keeps 2 rows .*insert and delete their keys"), "raw accept-gaps")
 	r.loadCleanly()
+}
+
+// flattened returns events as ExtractNewRecordState leaves them, with some values of its option add.fields.
+func flattened(t *testing.T, events []harness.Record, added ...string) []harness.Record {
+	for i := range events {
+		var event struct {
+			Op            string
+			After, Source map[string]any
+		}
+		harness.Must(t, json.Unmarshal(events[i].Value, &event))
+		event.Source["op"] = event.Op
+		for _, path := range added {
+			event.After["__"+strings.ReplaceAll(path, ".", "_")] = event.Source[strings.TrimPrefix(path, "source.")]
+		}
+		row, err := json.Marshal(event.After)
+		harness.Must(t, err)
+		events[i].Value = row
+	}
+	return events
+}
+
+func TestFlattenedEventsShowASecondSnapshotIfTheyHaveItsMarks_Long(t *testing.T) {
+	r := newDebeziumReplicas(t, 1)
+	r.value["unwrap"] = "connect"
+	delete(r.value, "truncates")
+	const unchecked = "sink SINK was not searched for rows that a later snapshot lacks.*add.fields=op,table,source.snapshot"
+	r.Send(flattened(t, snapshotOf("orders", 1, 2, 3))...)
+	r.loadCleanly()
+	r.twgd(0, "audit --values --strict", unchecked)
+
+	r.Send(flattened(t, snapshotOf("orders", 1, 3), "op", "source.snapshot")...)
+	r.twgd(3, "run --once --strict", "sink SINK .*another snapshot")
+	printed := r.twgd(3, "audit --values", "sink SINK keeps 1 row that the snapshot at offset 3 ", "sink SINK keeps, although .*\n +id=2\n")
+	if strings.Contains(printed, "not searched") {
+		t.Errorf("the audit has searched all rows, but says:\n%s", printed)
+	}
+	r.value["snapshots"] = "replace"
+	r.follow(printed, "apply")
+	r.have("orders", "name", "r1 r3")
+	r.twgd(0, "audit --values --strict")
+
+	r.Send(flattened(t, snapshotOf("orders", 3, 4), "op", "table", "source.snapshot")...)
+	r.loadCleanly()
+	r.have("orders", "name", "r3 r4")
+
+	r.Send(flattened(t, snapshotOf("orders", 4, 5))...)
+	r.twgd(0, "run --once", "replace has no effect")
+	r.twgd(3, "audit --values --strict", unchecked+".*replace has no effect")
 }
 
 func TestASnapshotRemovesOnlyClearlyOlderRowsOfOtherPartitions_Long(t *testing.T) {

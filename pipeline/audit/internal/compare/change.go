@@ -42,7 +42,10 @@ func (d *decoder) row(ctx context.Context, topic string, r *record.Record) ([]fi
 	if c.Key.Kind != datum.Null {
 		fields = append(fields, field{Value: c.Key.Named(column.Key)})
 	}
-	if d.config.Unwrap.Replica { // which applies the change instead of storing it
+	if u := d.config.Unwrap; u.Replica { // which applies the change instead of storing it
+		if !u.Debezium && !u.Snapshots && !c.Deleted {
+			c.origin = flattenedOrigin(fields, c.Key, u)
+		}
 		return fields, c, err
 	}
 	if c.Op != "" {
@@ -136,7 +139,7 @@ func (d *decoder) unwrapped(ctx context.Context, topic string, r *record.Record)
 		}
 		c.Op = v.Member("op").Text
 		if u.Replica && listed.Kind != datum.List {
-			c.origin = originOf(c.Op, v.Member("source"))
+			c.origin = originOf(c.Op, v.Member("source").Member)
 		}
 		if c.Op == "d" || c.Op == "t" {
 			c.Deleted = c.Op == "d"

@@ -1,6 +1,12 @@
 package compare
 
-import "github.com/stream-arrow/twgd/internal/datum"
+import (
+	"strings"
+
+	"github.com/stream-arrow/twgd/internal/datum"
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
+	"github.com/stream-arrow/twgd/pipeline/schema"
+)
 
 // Stage is the place of a change event in a full snapshot of its table.
 type Stage uint8
@@ -11,6 +17,7 @@ const (
 	FirstInSnapshot
 	WithinSnapshot
 	LastInSnapshot
+	Unmarked // the record may be a flattened event, and does not tell
 )
 
 var stages = map[string]Stage{"first": FirstInSnapshot, "first_in_data_collection": FirstInSnapshot, "true": WithinSnapshot,
@@ -18,14 +25,47 @@ var stages = map[string]Stage{"first": FirstInSnapshot, "first_in_data_collectio
 
 // Origin is what the field source of one of Debezium's events says about it.
 type Origin struct {
-	Table string // tells the source's tables apart
-	Stage Stage
+	Table  string // tells the source's tables apart; empty if the record is no such event
+	Stage  Stage
+	Closes bool // it is the last record of the snapshot of all tables
 }
 
-func originOf(op string, source datum.Value) Origin {
-	o := Origin{Table: source.Member("db").Text + "\x00" + source.Member("schema").Text + "\x00" + source.Member("table").Text + source.Member("collection").Text}
+// UnnamedTable is the Table of an event that does not name one.
+const UnnamedTable = "\x00\x00"
+
+// originOf interprets an event's operation. source returns a member of its field source.
+func originOf(op string, source func(name string) datum.Value) Origin {
+	o := Origin{Table: source("db").Text + "\x00" + source("schema").Text + "\x00" + source("table").Text + source("collection").Text}
 	if op == "r" {
-		o.Stage = stages[source.Member("snapshot").Text]
+		mark := source("snapshot").Text
+		o.Stage = stages[mark]
+		o.Closes = mark == "last"
 	}
 	return o
+}
+
+// flattenedOrigin returns the Origin of a row from the fields that ExtractNewRecordState adds on request. key is its decoded key.
+func flattenedOrigin(fields []field, key datum.Value, u schema.Unwrapping) Origin {
+	added := map[string]datum.Value{} // by their names in the event
+	suspected := u.Connect || u.Flattened || u.ReplacesOnSnapshot
+	for i := range fields {
+		f := &fields[i]
+		if f.Name == column.RecordType {
+			suspected = suspected || strings.HasSuffix(f.Text, ".Value") // Debezium's name for the record of a row
+		} else if name, isAdded := strings.CutPrefix(f.Name, "__"); isAdded {
+			added[strings.TrimPrefix(name, "source_")] = f.Value
+		}
+	}
+	op, hasOperation := added["op"]
+	_, hasMark := added["snapshot"]
+	_, hasDeleted := added["deleted"]
+	switch {
+	case hasOperation && hasMark:
+		o := originOf(op.Text, func(name string) datum.Value { return added[name] })
+		o.Table += key.Member("__dbz__physicalTableIdentifier").Text // by which a router keeps merged tables apart
+		return o
+	case suspected || hasOperation || hasMark || hasDeleted:
+		return Origin{Table: UnnamedTable, Stage: Unmarked}
+	}
+	return Origin{}
 }
