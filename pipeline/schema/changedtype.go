@@ -44,6 +44,30 @@ func (d *BatchDecoder) noteChangedType(t *topic, m column.Misfit) {
 	t.changed[name] = changedType{m, common}
 }
 
+const encodedTimeWarning = "field is a date or time, but its column is a number, which gets a count of days or fractions of a second"
+
+// warnEncodedTimes reports the top-level fields whose times go to a numeric column. They are no misfits, because a table
+// that twgd has taken over may store them so on purpose.
+func (d *BatchDecoder) warnEncodedTimes(t *topic, writer []column.Field) {
+	for i, at := range column.Match(t.shape.Fields, writer) {
+		f := writer[i]
+		if at < 0 || !isTime(f.Type.Kind) || f.Type.Fallback == nil || d.declares(f.Name) {
+			continue
+		}
+		have := t.shape.Fields[at]
+		if !isNumber(have.Type.Kind) || !have.Type.Takes(*f.Type.Fallback) {
+			continue
+		}
+		change := describeChange(column.Misfit{Path: f.Name, Column: have.Type, Writer: f.Type})
+		if d.keys || d.identifiesRows(have.Name) {
+			d.warn(t, encodedTimeWarning, "field", change)
+			continue
+		}
+		command := remedy.RetypeCommand(d.Stream, d.lacks.topic.Topic, have.Name, TypeName(commonType(have.Type, f.Type)))
+		d.warn(t, encodedTimeWarning+"; if the source has changed the type, the command gives the column one that holds both", "field", change, "command", command)
+	}
+}
+
 // warnChangedTypes reports the changed fields that have misfits among the values, with the command that makes room for them.
 func (d *BatchDecoder) warnChangedTypes(t *topic, values *column.Batch) {
 	if d.Log == nil || len(t.changed) == 0 {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"log/slog"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -57,7 +58,8 @@ func TestAdvisedTypeHoldsTheValuesOfBothSchemas(t *testing.T) {
 			misfit := strings.Contains(cells(t, d, both)[1], column.Extra)
 			advice := advisedType.FindStringSubmatch(log.String())
 			binary := from == "BLOB" || to == "BLOB" && from != "VARCHAR" // no type holds bytes beside values other than text
-			if misfit != strings.Contains(log.String(), "field changed type") || (misfit && !binary) != (advice != nil) {
+			encoded := slices.Contains([]string{"INT", "BIGINT"}, from) && slices.Contains([]string{"DATE", "TIME", "DATETIME"}, to) || from == "DOUBLE" && to == "DATE"
+			if misfit != strings.Contains(log.String(), "field changed type") || (misfit && !binary || encoded) != (advice != nil) {
 				t.Errorf("%s to %s: misfit is %v, and the log has %s", from, to, misfit, log)
 			}
 			if advice == nil {
@@ -90,6 +92,8 @@ func TestChangedTypeIsReportedWithTheLogicalTypes(t *testing.T) {
 		{"DATETIME", "DATE", `19782`, `v="2024-02-29T00:00:00"`, ""},
 		{"DATETIME", "TIMESTAMP", `"2024-02-29T12:00:00Z"`, `v="2024-02-29T12:00:00"`, "stored in UTC"},
 		{"DATETIME", "TIMESTAMP", `"2024-02-29T12:00:00+01:00"`, `_extra={"v":"2024-02-29T11:00:00Z"}`, "misfits"},
+		{"INT", "DATE", `19782`, `v=19782`, "v is date, column is int32"},
+		{"INT", "DATETIME", `1709208000000`, `v=1709208000000`, "v is timestamp_ntz, column is bigint"},
 		{"BOOLEAN", "INT", `1`, `v=true`, ""},
 		{"BOOLEAN", "INT", `2`, `_extra={"v":2}`, "--type bigint"},
 	} {

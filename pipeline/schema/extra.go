@@ -161,4 +161,5 @@ func (d *BatchDecoder) warnMisfits(t *topic, writer []column.Field, rules column
 			d.noteChangedType(t, m)
 		}
 	}
+	d.warnEncodedTimes(t, writer)
 }
