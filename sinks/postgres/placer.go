@@ -124,6 +124,9 @@ func (p *placer) exactCell(b []byte, k int) (out []byte, m mismatch) {
 	switch {
 	case p.claims[k] > 0:
 		f := &p.loose[p.claims[k]-1]
+		if p.isBinary(k, f) && p.plan.spills(&p.plan.columns[k], wrongKind) {
+			return appendBytes(b, nil), wrongKind
+		}
 		out, m = p.fromJSON(b, t, f.value)
 		f.placed = m == exact
 	case !p.has(from.field):
@@ -141,6 +144,13 @@ func (p *placer) exactCell(b []byte, k int) (out []byte, m mismatch) {
 		return appendBytes(b, nil), m
 	}
 	return out, exact
+}
+
+// isBinary reports whether the loose field that claims column k is base64, which a text column could not tell from text.
+// The decoder puts no other string of a text field in column.Extra. A query, however, may have changed the field's type.
+func (p *placer) isBinary(k int, f *looseField) bool {
+	derived := p.load.sink != nil && p.load.sink.opts.Derived
+	return p.at.sources[k].text && f.value[0] == '"' && !derived
 }
 
 // appendRow appends row i in COPY's binary format, with the given columns of the plan.

@@ -119,6 +119,7 @@ type places struct {
 type source struct {
 	field    int  // or noField
 	direct   bool // the column holds every value of the field's type
+	text     bool // the field and the column are both text
 	document document
 }
 
@@ -278,6 +279,7 @@ func (p *planner) connect(at *places, k int) {
 	p.plan.mapped[k] = true
 	c.usualInterval = c.sqlType == intervalType && t.Origin == column.Interval
 	from.direct, from.document = c.native(t.Kind) && !c.typ.limited(), newDocument(t, c.typ.format)
+	from.text = t.Kind == column.Text && !t.Numeric && c.typ.format == formatText
 	if !from.direct || c.required() || p.plan.keepsDefaults && c.hasDefault() {
 		at.checked = append(at.checked, k)
 	}

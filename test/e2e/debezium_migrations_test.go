@@ -22,6 +22,7 @@ const (
 	mysqlTinyint   = `"type":"int16"`
 	mysqlInt       = `"type":"int32"`
 	mysqlVarchar   = `"type":"string"`
+	mysqlBlob      = `"type":"bytes"`
 	mysqlDouble    = `"type":"double"`
 	mysqlDate      = `"type":"int32","name":"io.debezium.time.Date"`
 	mysqlTime      = `"type":"int64","name":"io.debezium.time.MicroTime"`
@@ -154,6 +155,36 @@ func TestPrintedRetypesEndTheMisfitsOfMigrations_Long(t *testing.T) {
 	m.inLakes(map[string]string{"price": "5.00|7.00|19.99", "rate": "1.5000|2.5000|1.2345", "zip": "53111|10115|SW1A", "state": "1|0|2", "weight": "3.0|4.0|0.5",
 		"day": "2024-02-29 00:00:00|2024-02-29 00:00:00|2024-02-29 12:00:00", "seen": "2024-02-29 12:00:00|2024-03-01 08:00:00|2024-03-01 08:00:00",
 		"made": "2024-02-29 12:00:00|None|2024-02-29 12:00:00", "_extra": "None|None|None"})
+}
+
+func TestPrintedRetypeShowsTheDatesOfAFormerIntegerColumn_Long(t *testing.T) {
+	t.Parallel()
+	m := layMigrating(t, debeziumDecoding, nil)
+	m.Send(mysqlRow(mysqlID(1), mysqlField{"day", mysqlInt, "20240228"}, mysqlField{"seen", mysqlInt, "7"}))
+	m.loadCleanly()
+	m.Send(mysqlRow(mysqlID(2), mysqlField{"day", mysqlDate, "19782"}, mysqlField{"seen", mysqlDatetime, "1709208000000"}))
+	if advice := m.followAdvice(m.twgd(0, "run --once", "day is date, column is int32")); advice != "day text, seen text" {
+		t.Errorf("the log advises %q", advice)
+	}
+	m.loadCleanly()
+	m.inPostgres("day || ' ' || seen", "20240228 7|2024-02-29 2024-02-29T12:00:00")
+	m.inLakes(map[string]string{"day": "20240228|2024-02-29", "seen": "7|2024-02-29T12:00:00"})
+}
+
+func TestBinaryValuesOfAFormerTextColumnAreMisfits_Long(t *testing.T) {
+	t.Parallel()
+	m := layMigrating(t, debeziumDecoding, nil)
+	m.Send(mysqlRow(mysqlID(1), mysqlField{"body", mysqlVarchar, `"abcd"`}))
+	m.loadCleanly()
+	m.Send(mysqlRow(mysqlID(2), mysqlField{"body", mysqlBlob, `"/wA="`}), mysqlRow(mysqlID(3), mysqlField{"body", mysqlBlob, `"aGk="`}))
+	log := m.twgd(3, "run --once --strict", "body is bytes, column is text")
+	m.inPostgres("concat_ws(' ', body, _extra)", `abcd|{"body": "/wA="}|hi`)
+	m.twgd(3, "audit --values --strict", `sink SINK, .*column "?body"?: the value is .*_extra`)
+	if advice := m.followAdvice(log); advice != "body bytes" {
+		t.Errorf("the log advises %q", advice)
+	}
+	m.loadCleanly()
+	m.inPostgres("concat_ws(' ', body, _extra)", `\x61626364|\xff00|\x6869`)
 }
 
 // timesOfMySQL returns rows with a time of day, and with the longest time and a negative one.
