@@ -29,6 +29,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/text/plural"
 	"github.com/stream-arrow/twgd/internal/text/termtext"
+	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/internal/earlier"
 	"github.com/stream-arrow/twgd/pipeline/internal/proof"
 	"github.com/stream-arrow/twgd/pipeline/internal/restore"
@@ -76,6 +77,7 @@ type Facts struct {
 
 	source    *sourceFacts // nil if the source's records were not compared
 	undeleted []*undeletedRows
+	columns   map[string]*column.Shape // of the topics that have misfits
 }
 
 // Forgotten is a request to remove a person's records.

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/stream-arrow/twgd/internal/change/recast"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/text/plural"
 	"github.com/stream-arrow/twgd/pipeline/internal/rowstate"
@@ -130,7 +131,7 @@ type RowsReport struct {
 
 // Judge makes the report.
 func Judge(f Facts, r Rules) Report {
-	j := &judge{facts: f, Rules: r}
+	j := &judge{facts: f, Rules: r, misfits: map[topicField]recast.Misfits{}}
 	j.report = Report{Stream: f.Stream, At: f.At.UTC().Format("2006-01-02T15:04:05.000Z07:00"), Partitions: []PartitionReport{},
 		Findings: []Finding{}, Notes: []string{}, Unchecked: []Finding{}, outcomes: map[sinkPartition]outcome{}}
 	if f.Values {
@@ -169,6 +170,8 @@ type judge struct {
 	Rules
 	report Report
 	erased []string // sinks whose missing rows may have been erased before raw was restored
+
+	misfits map[topicField]recast.Misfits
 }
 
 // whole checks what belongs to no partition.

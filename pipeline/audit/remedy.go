@@ -115,16 +115,23 @@ func (j *judge) lacksOldest(f Finding) bool {
 	})
 }
 
-// retypeCommands returns a command for each of the first fields with a status.
+// retypeCommands returns a command for each of the first fields with a status, if another type holds their values.
 func (j *judge) retypeCommands(status string) (commands []string) {
 	for _, f := range j.report.Values.Fields {
-		command := fmt.Sprintf("%s --topic %s --column %s --type TYPE", j.command("columns retype"), termtext.ShellWord(f.Topic), termtext.ShellWord(f.Field))
-		if f.Status == status && len(commands) < change.MostListed && !slices.Contains(commands, command) {
+		columns := j.facts.columns[f.Topic]
+		if f.Status != status || columns == nil || columns.Index(f.Field) < 0 {
+			continue
+		}
+		wider := j.misfits[topicField{f.Topic, f.Field}].Holding(columns.Fields[columns.Index(f.Field)].Type)
+		command := fmt.Sprintf("%s --topic %s --column %s --type %s", j.command("columns retype"), termtext.ShellWord(f.Topic), termtext.ShellWord(f.Field), termtext.ShellWord(wider))
+		if wider != "" && len(commands) < change.MostListed && !slices.Contains(commands, command) {
 			commands = append(commands, command)
 		}
 	}
 	return commands
 }
+
+type topicField struct{ topic, field string }
 
 // typeRemedy names the edit for the first field with a status.
 func (j *judge) typeRemedy(status, harm string) {
@@ -143,9 +150,9 @@ func (j *judge) typeRemedy(status, harm string) {
 			edit += "; in an Iceberg or Delta table with another program's rows, also " + termtext.Line(remedy.NewColumn(f.Field))
 		}
 		j.note("%s; %s; then run:\n  %s", harm, edit, j.command("apply"))
-		if slices.ContainsFunc(j.facts.Partitions, func(p PartitionFacts) bool { return p.Partition.Topic != j.facts.Partitions[0].Partition.Topic }) {
-			j.note("a declaration adds its column to the tables of all topics; to change only one, use `twgd columns retype --topic` instead, "+
-				"with the type that the log's warning advises:\n  %s", strings.Join(j.retypeCommands(status), "\n  "))
+		severalTopics := slices.ContainsFunc(j.facts.Partitions, func(p PartitionFacts) bool { return p.Partition.Topic != j.facts.Partitions[0].Partition.Topic })
+		if commands := j.retypeCommands(status); severalTopics && len(commands) > 0 {
+			j.note("a declaration adds its column to the tables of all topics; to change only one, run instead:\n  %s", strings.Join(commands, "\n  "))
 		}
 		return
 	}

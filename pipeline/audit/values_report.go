@@ -170,6 +170,8 @@ func (j *judge) tally(p record.Partition, sink string, v *valueFacts, t *compare
 	default:
 		status := fieldStatuses[o]
 		j.countField(FieldReport{Sink: sink, Topic: p.Topic, Field: t.Name, Status: status}, t.Count)
+		field := topicField{p.Topic, t.Name}
+		j.misfits[field] = j.misfits[field].With(t.Misfits)
 		if j.Strict && (o == compare.Misfit || o == compare.Dropped || o == compare.ReadAsNull) {
 			differs("misfit", "the value is "+statusTexts[status])
 		}

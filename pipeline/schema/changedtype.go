@@ -1,10 +1,10 @@
 package schema
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
+	"github.com/stream-arrow/twgd/internal/change/recast"
 	"github.com/stream-arrow/twgd/internal/change/remedy"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 )
@@ -37,9 +37,9 @@ func (d *BatchDecoder) noteChangedType(t *topic, m column.Misfit) {
 	if t.changed == nil {
 		t.changed = map[string]changedType{}
 	}
-	name, common := t.shape.Fields[at].Name, commonType(m.Column, m.Writer)
+	name, common := t.shape.Fields[at].Name, recast.Common(m.Column, m.Writer)
 	if earlier, known := t.changed[name]; known {
-		common = commonType(common, earlier.common)
+		common = recast.Common(common, earlier.common)
 	}
 	t.changed[name] = changedType{m, common}
 }
@@ -63,7 +63,7 @@ func (d *BatchDecoder) warnEncodedTimes(t *topic, writer []column.Field) {
 			d.warn(t, encodedTimeWarning, "field", change)
 			continue
 		}
-		command := remedy.RetypeCommand(d.Stream, d.lacks.topic.Topic, have.Name, TypeName(commonType(have.Type, f.Type)))
+		command := remedy.RetypeCommand(d.Stream, d.lacks.topic.Topic, have.Name, TypeName(recast.Common(have.Type, f.Type)))
 		d.warn(t, encodedTimeWarning+"; if the source has changed the type, the command gives the column one that holds both", "field", change, "command", command)
 	}
 }
@@ -100,42 +100,3 @@ func (d *BatchDecoder) identifiesRows(name string) bool {
 	key := d.keyDecoder.topicOf(d.lacks.topic).shape
 	return key != nil && key.Index(name) >= 0
 }
-
-// commonType returns a type that ParseType knows, and that holds all values of a column and of a writer's field. It returns
-// the column's own type if there is none.
-func commonType(have, writer column.Type) column.Type {
-	haveDigits, writerDigits := wholeDigits(have), wholeDigits(writer)
-	scale := max(have.Scale, writer.Scale)
-	precision := max(haveDigits, writerDigits) + scale
-	either := func(k column.Kind) bool { return have.Kind == k || writer.Kind == k }
-	switch {
-	case have.Kind == column.Text && !have.Numeric && writer.Kind == column.Bytes:
-		return column.Type{Kind: column.Bytes}
-	case either(column.Bytes): // json would not tell text from base64
-		return have
-	case have.Kind >= column.JSON || writer.Kind >= column.JSON:
-		return column.Type{Kind: column.JSON}
-	case hasDate(have.Kind) && hasDate(writer.Kind) && (!either(column.Timestamp) || writer.Fallback != nil):
-		return column.Type{Kind: column.LocalTimestamp} // only Debezium's instants fit it; its types have a fallback
-	case have.Kind > column.Decimal || writer.Kind > column.Decimal:
-	case either(column.Float32) || either(column.Float64):
-		if precision <= doubleDigits {
-			return column.Type{Kind: column.Float64}
-		}
-	case !either(column.Decimal):
-		return column.Type{Kind: column.Int64}
-	case precision <= column.MaxPrecision:
-		return column.Type{Kind: column.Decimal, Precision: precision, Scale: scale}
-	}
-	return column.Type{Kind: column.Text}
-}
-
-// doubleDigits is the number of decimal digits that a double always preserves.
-const doubleDigits = 15
-
-var integerDigits = map[column.Kind]int{column.Bool: 1, column.Int32: 10, column.Int64: 19}
-
-// wholeDigits returns how many digits an exact number has before its point, and 0 for other types.
-func wholeDigits(t column.Type) int { return cmp.Or(integerDigits[t.Kind], t.Precision-t.Scale) }
-
-func hasDate(k column.Kind) bool { return isTime(k) && k != column.Time }

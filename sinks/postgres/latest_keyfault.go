@@ -67,7 +67,7 @@ func (s *Sink) surplusKey(t *table, shape *column.Shape, topic string, key colum
 		f.advice = "a field of the record keys has changed its type"
 		next.Columns = t.keyList()
 		if unfilled >= 0 && keyed.HasOperation(shape) { // some keys of the new type may fit, as "12" fits an integer
-			next.Retyped = t.key[unfilled].name
+			next.Retype(t.key[unfilled].name, key)
 			f.lasting = true
 		}
 	case slices.ContainsFunc(t.key, func(c found) bool { return keyed.FieldFor(keyed.KeyMembers(shape), c.name) == noField }):

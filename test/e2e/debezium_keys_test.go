@@ -128,3 +128,28 @@ func TestThePrintedStepsFollowAKeyThatHasBecomeText_Long(t *testing.T) {
 	r.have("orders", "id", "1 2 x-1")
 	r.have("orders", "name", "b c d")
 }
+
+func TestThePrintedStepsGiveAKeyTheTypeOfItsNewValues_Long(t *testing.T) {
+	t.Parallel()
+	for advised, ids := range map[string][2]mysqlField{
+		"decimal(38,0)": {{"id", `"type":"int64"`, "1"}, {"id", mysqlDecimal(20, 0), `"AP//////////"`}},
+		"timestamp_ntz": {{"id", mysqlDate, "19782"}, {"id", mysqlDatetime, "1709208000000"}},
+		"bytes":         {{"id", mysqlVarchar, `"a"`}, {"id", mysqlBlob, `"/wA="`}},
+	} {
+		t.Run(advised, func(t *testing.T) {
+			r := newTablesPerTopic(t)
+			r.Send(mysqlRow(ids[0], mysqlField{"name", mysqlVarchar, `"a"`}))
+			r.loadCleanly()
+			r.Send(mysqlRow(ids[1], mysqlField{"name", mysqlVarchar, `"b"`}))
+			printed := r.twgd(1, "run --once", "--type '?"+regexp.QuoteMeta(advised))
+			if strings.Index(printed, "`overrides") < strings.Index(printed, "columns retype") {
+				r.override(r.quoted(printed, "overrides"))
+			}
+			r.follow(strings.ReplaceAll(printed, "'", ""), "columns retype")
+			r.override(r.quoted(printed, "overrides"))
+			r.follow(printed, "apply")
+			r.loadCleanly()
+			r.have("orders", "name", "a b")
+		})
+	}
+}

@@ -1,12 +1,16 @@
 package keyed
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/stream-arrow/twgd/internal/change/recast"
 	"github.com/stream-arrow/twgd/internal/change/remedy"
+	"github.com/stream-arrow/twgd/internal/datum"
+	"github.com/stream-arrow/twgd/internal/text/termtext"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -14,7 +18,29 @@ import (
 // NewKey is the key that a source table has got. Its older records have its columns only in their values.
 type NewKey struct {
 	Columns string // separated by commas; empty if no key from the value is known to fit
-	Retyped string // a column that must first get the type of the new keys, or ""
+	Retyped string // a column that must first get another type, or ""
+	Type    string // that type, which holds the old and the new keys
+}
+
+// Retype notes that the field of a decoded key with the name of a column has changed its type, so that its value is in _extra.
+func (k *NewKey) Retype(name string, key column.Value) {
+	fields := key.Type().Fields
+	k.Retyped = name
+	k.Type = "text"
+	field, extra := FieldFor(fields, name), FieldFor(fields, column.Extra)
+	if field == NoField || extra == NoField {
+		return
+	}
+	misfits, _ := datum.ParseJSON(string(key.At(extra).Bytes())) // the decoder has written it
+	value := misfits.Member(fields[field].Name)
+	have := fields[field].Type
+	misfit := recast.Misfits{Type: recast.TypeOf(value)}
+	if _, isTime := datum.ParseTime(datum.LocalTimestamp, value.Text); isTime && have.Kind == column.Date {
+		misfit.Type.Kind = column.LocalTimestamp
+	} else if value.Kind == datum.Text && have.Kind == column.Text { // only base64 is a string that text does not take
+		misfit.Type.Kind = column.Bytes
+	}
+	k.Type = cmp.Or(misfit.Holding(have), k.Type)
 }
 
 // FieldsOf returns the NewKey with the fields that a decoded key has.
@@ -34,16 +60,18 @@ func (k NewKey) Advice(stream, topic, name string) string {
 	if k.Columns == "" {
 		return ""
 	}
-	advice := "; to give the table the new key, "
-	if k.Retyped != "" {
-		advice += fmt.Sprintf("give the column the source's new type, as in `%s`, then ", remedy.RetypeCommand(stream, topic, k.Retyped, "text"))
+	edit := fmt.Sprintf("add `key: [%s]` and `key_from: value` to the sink", k.Columns)
+	if name != "" {
+		edit = fmt.Sprintf("add `overrides: [{match: '^%s$', key: [%s], key_from: value}]` to the sink", regexp.QuoteMeta(name), k.Columns)
 	}
-	if name == "" {
-		advice += fmt.Sprintf("add `key: [%s]` and `key_from: value` to the sink", k.Columns)
-	} else {
-		advice += fmt.Sprintf("add `overrides: [{match: '^%s$', key: [%s], key_from: value}]` to the sink", regexp.QuoteMeta(name), k.Columns)
+	retype := "run `" + remedy.RetypeCommand(stream, topic, k.Retyped, k.Type) + "`"
+	steps := edit
+	if k.Type == "bytes" { // the older records' own keys stay text, which a binary column does not take
+		steps = edit + ", then " + retype
+	} else if k.Retyped != "" {
+		steps = retype + ", then " + edit
 	}
-	return advice + fmt.Sprintf(", and run `twgd apply -c FILE --stream %s`", stream)
+	return fmt.Sprintf("; to give the table the new key, %s, and run `twgd apply -c FILE --stream %s`", steps, termtext.ShellWord(stream))
 }
 
 // WithoutKey returns the records of a batch that lack a column which Key names, as the rejects of a trial. It finds none

@@ -207,7 +207,7 @@ func (r *keyReader) surplusFault(s *column.Shape, key column.Value, surplus int)
 		f := keyFault{detail: "a field of the record key has changed its type", advice: "a field of the record keys has changed its type"}
 		f.newKey.Columns = r.list()
 		if lacked >= 0 && keyed.HasOperation(s) { // some keys of the new type may fit, as "12" fits an integer
-			f.newKey.Retyped = r.Columns[lacked]
+			f.newKey.Retype(r.Columns[lacked], key)
 			f.certain, f.lasting = true, true
 		}
 		return f

@@ -24,6 +24,8 @@ type field struct {
 	ignored  bool // because of others: ignore
 	code     bool // a text such as 01234, which no number stores
 
+	schemaless bool // it is from JSON without a schema
+
 	// pending is the field's declaration until convert has been called. Most values match their column as
 	// they are, and a conversion costs more than all the rest of the comparison.
 	pending *declaration
@@ -247,6 +249,7 @@ func (d *decoder) jsonFields(payload []byte, doubles bool) ([]field, error) {
 			continue
 		}
 		declared := d.setField(&out[i], item)
+		out[i].schemaless = true
 		if loose {
 			out[i].convert()
 			out[i].allowLoose()

@@ -107,7 +107,11 @@ func (c *Comparer) rowOf(ctx context.Context, r Record, result *Result) ([]field
 		return nil, change, malformedError{errors.New("the record cannot be decoded")}
 	}
 	for i := 0; result != nil && i < len(d.Misread); i++ {
-		result.Add(ReadAsNull, d.Misread[i], r.Offset)
+		var misread field
+		if at := fieldNamed(fields, d.Misread[i]); at >= 0 {
+			misread = fields[at]
+		}
+		result.addMisfit(ReadAsNull, d.Misread[i], r.Offset, &misread)
 	}
 	change.Deleted, change.Filtered, change.Unchanged, change.before = d.Deleted, d.filtered, d.unchanged, d.before
 	return slices.DeleteFunc(d.fields, func(f field) bool { return slices.Contains(d.unchanged, f.Name) }), change, err

@@ -230,7 +230,7 @@ func (p *pair) blame(f *field, columns []int, inExtra bool) {
 	} else if d := m.diff(f.Value, got); d != nil {
 		p.report(Differs, p.layout.Columns[at].Name, d)
 	} else {
-		p.result.Add(Misfit, f.Name, p.record.Offset)
+		p.result.addMisfit(Misfit, f.Name, p.record.Offset, f)
 	}
 }
 

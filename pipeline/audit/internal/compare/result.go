@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/stream-arrow/twgd/internal/change/recast"
 )
 
 // Outcome is what a comparison found, other than a value in its column.
@@ -58,6 +60,8 @@ type Tally struct {
 	Count   int64
 	Offsets []int64 // the lowest few
 	Detail  string  // about the first one
+
+	Misfits recast.Misfits // for Misfit and ReadAsNull
 }
 
 // Result summarizes comparisons in bounded memory. The zero value is empty.
@@ -75,6 +79,12 @@ type Result struct {
 func (r *Result) Add(o Outcome, name string, offset int64) *Tally {
 	t, _ := r.add(o, name, offset)
 	return t
+}
+
+// addMisfit is Add for a value that its column does not hold.
+func (r *Result) addMisfit(o Outcome, name string, offset int64, f *field) {
+	t := r.Add(o, name, offset)
+	t.Misfits = t.Misfits.With(recast.Misfits{Type: recast.TypeOf(f.Value), Schemaless: f.schemaless})
 }
 
 // add also reports whether the offset is the tally's lowest.
@@ -131,6 +141,7 @@ func (r *Result) merge(later *Result) {
 		}
 		t := r.tally(key)
 		t.Count += from.Count
+		t.Misfits = t.Misfits.With(from.Misfits)
 		for _, offset := range from.Offsets {
 			if t.addOffset(offset) {
 				t.Detail = from.Detail
