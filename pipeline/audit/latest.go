@@ -57,7 +57,7 @@ type latestPartition struct {
 
 	suppliers *suppliers
 
-	keylessDeletes record.SpanSet // rejected deletes without a key, since the last snapshot began
+	keylessDeletes record.SpanSet // rejected deletes without a key
 
 	previous   fold.Position // the last record that noteOrigin has got
 	inSnapshot bool          // it is in a snapshot, and not its last record
@@ -209,6 +209,9 @@ func (t *latestTable) fold(ctx context.Context, rejected map[record.Partition]re
 			return err
 		}
 	}
+	for _, p := range t.partitions { // a snapshot may end in any of them
+		p.reportKeylessDeletes()
+	}
 	if t.window != nil && !t.window.lacksKeys() {
 		if err := t.window.addOtherRows(ctx); err != nil {
 			return err
@@ -288,12 +291,16 @@ func (p *latestPartition) fold(ctx context.Context, rejected record.SpanSet) err
 			return fmt.Errorf("read raw: %w", err)
 		}
 	}
-	for _, s := range p.keylessDeletes.Spans() {
+	return nil
+}
+
+// reportKeylessDeletes reports the rows that rejected deletes have left. Those before a complete snapshot count as lacking instead.
+func (p *latestPartition) reportKeylessDeletes() {
+	for _, s := range p.keylessDeletes.Within(record.Span{From: p.lastCompleteSnapshot(), To: Never}).Spans() {
 		for offset := s.From; offset < s.To; offset++ {
 			p.values.Add(compare.Stale, "", offset)
 		}
 	}
-	return nil
 }
 
 func hull(set record.SpanSet) (all record.Span) {

@@ -17,9 +17,10 @@ import (
 // sourceTable is what the records of a topic say about one of its tables. A Position without a partition is absent.
 type sourceTable struct {
 	earliest   fold.Position
-	begin, end fold.Position // the latest bounds of its snapshots
-	unmarked   fold.Position // its latest record that does not tell whether it is part of a snapshot
-	alone      bool          // begin is also the end, and has no mark of a first record
+	begin, end fold.Position   // the latest bounds of its snapshots
+	begins     []fold.Position // of all its snapshots
+	unmarked   fold.Position   // its latest record that does not tell whether it is part of a snapshot
+	alone      bool            // begin is also the end, and has no mark of a first record
 	// since has, for each partition, the table's first record that its own truncates and snapshots have left.
 	since map[*record.Partition]fold.Position
 	reset fold.Position // its latest truncate, or begin if that is later
@@ -68,8 +69,8 @@ func (p *latestPartition) noteOrigin(id compare.Identity, at fold.Position) {
 		s.end = laterOf(s.end, at)
 	}
 	begins := origin.Stage == compare.FirstInSnapshot || alone
-	if begins && p.table.checksSnapshots() { // the rows that they have left count as lacking
-		p.keylessDeletes = record.SpanSet{}
+	if begins {
+		s.begins = append(s.begins, at)
 	}
 	if begins && at.After(s.begin) {
 		s.begin = at
@@ -164,6 +165,22 @@ func adoptUnnamed(tables map[string]*sourceTable) (unmarked fold.Position) {
 // hasEnded reports whether the table's latest snapshot is complete.
 func (s *sourceTable) hasEnded() bool {
 	return s.begin.Partition != nil && s.end.Partition != nil && !precedes(s.end, s.begin)
+}
+
+// lastCompleteSnapshot returns the offset at which the partition's latest complete snapshot begins. It is 0 if there is
+// none, or if the audit does not look for the rows that it lacks.
+func (p *latestPartition) lastCompleteSnapshot() (offset int64) {
+	if !p.table.checksSnapshots() {
+		return 0
+	}
+	for _, s := range p.table.sources[p.Partition.Topic] {
+		for _, begin := range s.begins {
+			if *begin.Partition == p.Partition && s.end.Partition != nil && !precedes(s.end, begin) {
+				offset = max(offset, begin.Offset)
+			}
+		}
+	}
+	return offset
 }
 
 // awaits reports whether the sink may still get records of the partition that precede a record of any partition.

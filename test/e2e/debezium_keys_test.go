@@ -85,8 +85,14 @@ func TestASnapshotRestoresATableWhoseKeyHasGainedANewColumn_Long(t *testing.T) {
 	r.refuses("no value for key column tenant; if that column is new or renamed, accept the loss, have the source send all rows again")
 	r.twgd(0, "apply --yes --allow-loss")
 
-	r.Send(widened("r", "first", 1, 1), widened("r", "true", 1, 2), widened("r", "last", 2, 1))
+	r.Send(widened("r", "first", 1, 1))
 	r.twgd(0, "run --once")
+	r.twgd(3, "audit --values", "rows_stale: sink SINK, .* offset 3") // the delete, which has no value for the new key
+	r.Send(widened("r", "true", 1, 2), widened("r", "last", 2, 1))
+	r.twgd(0, "run --once")
+	if _, printed := r.node.Ask("audit", "--values"); strings.Contains(printed, "rows_stale") {
+		t.Errorf("a complete snapshot has not ended the report of the delete:\n%s", printed)
+	}
 	r.twgd(0, "quarantine dismiss --all")
 	r.twgd(0, "audit --values --strict")
 	r.have("orders", "name", "r1 r1 r2")
@@ -142,7 +148,7 @@ func TestThePrintedStepsGiveAKeyTheTypeOfItsNewValues_Long(t *testing.T) {
 			r.loadCleanly()
 			r.Send(mysqlRow(ids[1], mysqlField{"name", mysqlVarchar, `"b"`}))
 			printed := r.twgd(1, "run --once", "--type '?"+regexp.QuoteMeta(advised))
-			if strings.Index(printed, "`overrides") < strings.Index(printed, "columns retype") {
+			if strings.Contains(printed, "the new key, add `overrides") {
 				r.override(r.quoted(printed, "overrides"))
 			}
 			r.follow(strings.ReplaceAll(printed, "'", ""), "columns retype")
