@@ -84,3 +84,9 @@ func (r *Report) SettlesSnapshot(f change.Finding) bool {
 	}
 	return f.Partition == nil || f.Span == nil || s.covered[*f.Partition] >= f.Span.To
 }
+
+// AdvisesReplace reports whether decode.value.snapshots: replace would remove the rows of a finding about a snapshot.
+func (r *Report) AdvisesReplace(f change.Finding) bool {
+	s := r.snapshots[sinkTopic{f.Sink, f.Topic}]
+	return s != nil && !s.beyondOption
+}

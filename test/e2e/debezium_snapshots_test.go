@@ -112,7 +112,9 @@ func TestRowsThatASecondSnapshotLacksAreReportedAndRemovedOnRequest_Long(t *test
 	// Debezium does not mark the start of a snapshot with one row, so only an audit finds it.
 	r.Send(snapshotOf("orders", 4)...)
 	r.twgd(0, "run --once")
-	r.follow(r.twgd(3, "audit --values", "sink SINK keeps 2 rows .*insert and delete their keys"), "raw accept-gaps")
+	printed = r.twgd(3, "audit --values", "sink SINK keeps 2 rows .*insert and delete their keys")
+	r.twgd(3, "run --once --strict", "sink SINK .*insert and delete those keys")
+	r.follow(printed, "raw accept-gaps")
 	r.loadCleanly()
 }
 

@@ -71,6 +71,9 @@ func (a Audit) Stored(f audit.Finding) (stored change.Finding, logged bool) {
 		stored.Oldest = f.Offset
 	}
 	stored.Manual = kind.Remedy == change.ByRewrite && f.Remedy == ""
+	if f.Kind == change.SnapshotRepeated && f.Count > 0 {
+		stored.Manual = !a.Report.AdvisesReplace(stored)
+	}
 	return stored, change.IsLogged(f.Kind)
 }
 

@@ -117,6 +117,8 @@ func remedy(f change.Finding, stream string) string {
 		return "they cannot be masked again; have the source send them again, or erase their records with `twgd forget --to TIME`; afterwards, or " + accept
 	case kind.Remedy == change.ByMask:
 		return "to mask them, run `twgd apply" + ofStream + " --allow-loss`; " + accept
+	case f.Kind == change.SnapshotRepeated && f.Manual:
+		return audit + " names their keys; if the source has deleted them, insert and delete those keys there, and repeat that audit; " + accept
 	case f.Kind == change.SnapshotRepeated && f.Count > 0:
 		return "to remove them, set decode.value.snapshots: replace, run `twgd apply" + ofStream + " --allow-loss`, and then " + audit + "; " + accept
 	case f.Kind == change.SnapshotRepeated:
