@@ -143,6 +143,7 @@ func Judge(f Facts, r Rules) Report {
 	}
 	j.endToEnd()
 	j.missedTombstones()
+	j.missedTopics()
 	j.examinations()
 	j.openSuspects()
 	j.expiredRows()

@@ -59,6 +59,8 @@ type latestPartition struct {
 
 	keylessDeletes record.SpanSet // rejected deletes without a key
 
+	oldestRow fold.Position // among those that were compared
+
 	previous   fold.Position // the last record that noteOrigin has got
 	inSnapshot bool          // it is in a snapshot, and not its last record
 }
@@ -471,6 +473,8 @@ func (p *latestPartition) compareRow(ctx context.Context, r compare.Record, row 
 		at, _ := key.Supplier(field)
 		return suppliers[at]
 	}
-	swept := t.keys.Swept(fold.Position{Partition: &p.Partition, Offset: r.Offset, Timestamp: r.Timestamp})
+	at := fold.Position{Partition: &p.Partition, Offset: r.Offset, Timestamp: r.Timestamp}
+	p.oldestRow = earlierOf(p.oldestRow, at)
+	swept := t.keys.Swept(at)
 	return t.team.Compare(ctx, r, row, &compare.Latest{Keying: t.keying, Earlier: earlier, Swept: swept, MayBeSwept: t.window != nil}, &p.values.Result)
 }

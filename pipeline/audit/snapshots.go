@@ -16,11 +16,13 @@ import (
 
 // sourceTable is what the records of a topic say about one of its tables. A Position without a partition is absent.
 type sourceTable struct {
-	earliest   fold.Position
-	begin, end fold.Position   // the latest bounds of its snapshots
-	begins     []fold.Position // of all its snapshots
-	unmarked   fold.Position   // its latest record that does not tell whether it is part of a snapshot
-	alone      bool            // begin is also the end, and has no mark of a first record
+	earliest    fold.Position
+	begin, end  fold.Position   // the latest bounds of its snapshots
+	begins      []fold.Position // of all its snapshots
+	beforeBegin int64           // the timestamp of the record that precedes begin in its partition, or 0
+	closings    []int64         // the timestamps of its records that end a snapshot of all tables
+	unmarked    fold.Position   // its latest record that does not tell whether it is part of a snapshot
+	alone       bool            // begin is also the end, and has no mark of a first record
 	// since has, for each partition, the table's first record that its own truncates and snapshots have left.
 	since map[*record.Partition]fold.Position
 	reset fold.Position // its latest truncate, or begin if that is later
@@ -30,6 +32,7 @@ type sourceTable struct {
 type snapshotFacts struct {
 	begin        fold.Position // of the topic's latest snapshot
 	complete     bool          // the sink has all its records
+	repeated     bool          // it follows earlier records
 	merged       bool          // the topic has several tables, and one of them has records from before its snapshot
 	beyondOption bool          // decode.value.snapshots cannot remove the rows, or has not
 	lacking      int64         // rows that precede the snapshot
@@ -37,6 +40,12 @@ type snapshotFacts struct {
 	emptied      fold.Position // a record whose row an event of another table has removed
 	unmarked     fold.Position // a record after begin that does not tell whether it is part of a snapshot
 	replaces     bool          // decode.value.snapshots is replace
+
+	// These relate the topic to the snapshots of other topics.
+	end       fold.Position // the last record of its latest complete snapshot
+	borders   []int64       // timestamps that no snapshot spans
+	oldestRow fold.Position // among those that were compared
+	expired   bool          // it may also have rows that are older than raw
 
 	covered map[int32]int64 // the end of the compared offsets of each partition
 }
@@ -48,10 +57,18 @@ func laterOf(a, b fold.Position) fold.Position {
 	return a
 }
 
+func earlierOf(a, b fold.Position) fold.Position {
+	if a.Partition == nil || b.Partition != nil && a.After(b) {
+		return b
+	}
+	return a
+}
+
 // noteOrigin adds a decoded record, in the order of its partition, to the table that it comes from.
 func (p *latestPartition) noteOrigin(id compare.Identity, at fold.Position) {
 	origin := id.Origin
-	follows := p.previous.Partition != nil && p.previous.Offset == at.Offset-1
+	previous := p.previous
+	follows := previous.Partition != nil && previous.Offset == at.Offset-1
 	alone := follows && origin.Stage == compare.LastInSnapshot && !p.inSnapshot && len(p.table.ofTopic(p.Partition.Topic)) == 1
 	p.previous = at
 	p.inSnapshot = origin.Stage == compare.FirstInSnapshot || origin.Stage == compare.WithinSnapshot
@@ -59,8 +76,9 @@ func (p *latestPartition) noteOrigin(id compare.Identity, at fold.Position) {
 		return
 	}
 	s := p.table.sourceTable(p.Partition.Topic, origin.Table)
-	if s.earliest.Partition == nil || s.earliest.After(at) {
-		s.earliest = at
+	s.earliest = earlierOf(s.earliest, at)
+	if origin.Closes {
+		s.closings = append(s.closings, at.Timestamp)
 	}
 	if origin.Stage == compare.Unmarked {
 		s.unmarked = laterOf(s.unmarked, at)
@@ -75,6 +93,7 @@ func (p *latestPartition) noteOrigin(id compare.Identity, at fold.Position) {
 	if begins && at.After(s.begin) {
 		s.begin = at
 		s.alone = alone
+		s.beforeBegin = previous.Timestamp
 	}
 	if begins || id.Op == "t" {
 		s.reset = laterOf(s.reset, at)
@@ -108,33 +127,16 @@ func (t *latestTable) checksSnapshots() bool {
 
 // checkSnapshots sets the snapshotFacts of each topic, if all its records were read.
 func (t *latestTable) checkSnapshots(ctx context.Context) error {
-	if !t.checksSnapshots() || t.partitions[0].values.partial {
+	if !t.checksSnapshots() || t.partitions[0].values.partial || t.Decode == nil {
 		return nil
 	}
-	for topic, tables := range t.sources {
-		partitions := t.ofTopic(topic)
-		unmarked := adoptUnnamed(tables)
-		f := &snapshotFacts{covered: map[int32]int64{}, replaces: t.Decode.Unwrap.ReplacesOnSnapshot}
-		expired := false
-		for _, p := range partitions {
-			f.covered[p.Partition.Number] = max(f.covered[p.Partition.Number], hull(p.covered).To)
-			expired = expired || p.values.expired > 0
-		}
-		repeated := false
-		for _, s := range tables {
-			f.begin = laterOf(f.begin, s.begin)
-			f.complete = s.hasEnded() && !slices.ContainsFunc(partitions, func(p *latestPartition) bool { return p.awaits(s.end) })
-			f.beyondOption = s.alone || f.replaces
-			repeated = repeated || s.begin.Partition != nil && (expired || precedes(s.earliest, s.begin))
-			if len(tables) > 1 {
-				f.emptied = laterOf(f.emptied, t.removedByOther(s))
-			}
-		}
-		if unmarked.After(f.begin) {
-			f.unmarked = unmarked
-		}
-		f.merged = repeated && len(tables) > 1
-		if repeated && !f.merged {
+	byTopic := map[string][]*latestPartition{}
+	for _, p := range t.partitions {
+		byTopic[p.Partition.Topic] = append(byTopic[p.Partition.Topic], p)
+	}
+	for topic, partitions := range byTopic {
+		f := t.describeSnapshots(partitions, t.sources[topic])
+		if f.repeated && !f.merged {
 			if err := t.countLacking(ctx, partitions, f); err != nil {
 				return err
 			}
@@ -142,6 +144,43 @@ func (t *latestTable) checkSnapshots(ctx context.Context) error {
 		partitions[0].values.snapshots = f
 	}
 	return nil
+}
+
+// describeSnapshots returns the snapshotFacts of a topic, except for the rows that its snapshot lacks.
+func (t *latestTable) describeSnapshots(partitions []*latestPartition, tables map[string]*sourceTable) *snapshotFacts {
+	f := &snapshotFacts{covered: map[int32]int64{}, replaces: t.Decode.Unwrap.ReplacesOnSnapshot}
+	for _, p := range partitions {
+		f.covered[p.Partition.Number] = max(f.covered[p.Partition.Number], hull(p.covered).To)
+		f.expired = f.expired || p.values.expired > 0
+		f.oldestRow = earlierOf(f.oldestRow, p.oldestRow)
+	}
+	unmarked := adoptUnnamed(tables)
+	for _, s := range tables {
+		f.begin = laterOf(f.begin, s.begin)
+		f.end = laterOf(f.end, s.end)
+		f.complete = s.hasEnded() && !slices.ContainsFunc(partitions, func(p *latestPartition) bool { return p.awaits(s.end) })
+		f.beyondOption = s.alone || f.replaces
+		f.repeated = f.repeated || s.begin.Partition != nil && (f.expired || precedes(s.earliest, s.begin))
+		f.borders = append(f.borders, s.closings...)
+		if len(tables) > 1 {
+			f.emptied = laterOf(f.emptied, t.removedByOther(s))
+		} else {
+			f.borders = append(f.borders, s.beforeBegin)
+		}
+	}
+	if unmarked.After(f.begin) {
+		f.unmarked = unmarked
+	}
+	f.merged = f.repeated && len(tables) > 1
+	return f
+}
+
+// missedBy reports whether the topic has rows from before another topic's snapshot, and no record of it. Its own records
+// up to the timestamp border belong to earlier snapshots.
+func (f *snapshotFacts) missedBy(begin fold.Position, border int64) bool {
+	own := laterOf(f.begin, f.end)
+	hasOlderRows := f.expired || f.oldestRow.Partition != nil && f.oldestRow.Timestamp <= begin.Timestamp
+	return hasOlderRows && (own.Partition == nil || own.Timestamp <= border)
 }
 
 // adoptUnnamed counts the records that name no table as those of the topic's other tables, if it has any. They are from
@@ -155,9 +194,7 @@ func adoptUnnamed(tables map[string]*sourceTable) (unmarked fold.Position) {
 		delete(tables, compare.UnnamedTable)
 	}
 	for _, s := range tables {
-		if s.earliest.After(unnamed.earliest) {
-			s.earliest = unnamed.earliest
-		}
+		s.earliest = earlierOf(s.earliest, unnamed.earliest)
 	}
 	return unnamed.unmarked
 }

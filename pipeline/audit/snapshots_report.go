@@ -2,6 +2,7 @@ package audit
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -9,9 +10,17 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/text/plural"
 	"github.com/stream-arrow/twgd/internal/text/termtext"
+	"github.com/stream-arrow/twgd/pipeline/audit/internal/fold"
 )
 
 type sinkTopic struct{ sink, topic string }
+
+// notSearched begins a report about a sink and a snapshot, which the cause follows.
+const notSearched = "sink %s was not searched for rows that %s lacks, because "
+
+func snapshotAt(begin fold.Position) string {
+	return fmt.Sprintf("the snapshot at offset %d of %v", begin.Offset, *begin.Partition)
+}
 
 // snapshots judges the snapshotFacts of a topic in a replica, which may be nil.
 func (j *judge) snapshots(sink, topic string, s *snapshotFacts) {
@@ -40,10 +49,10 @@ func (j *judge) snapshots(sink, topic string, s *snapshotFacts) {
 	}
 	f := findingAt(*s.begin.Partition, change.SnapshotRepeated, sink)
 	f.Span = &record.Span{To: s.begin.Offset + 1}
-	snapshot := fmt.Sprintf("the snapshot at offset %d of %v", s.begin.Offset, *s.begin.Partition)
+	snapshot := snapshotAt(s.begin)
 	switch {
 	case s.merged:
-		j.strictly(f, "sink %s was not searched for rows that %s lacks, because the topic merges several source tables", sink, snapshot)
+		j.strictly(f, notSearched+"the topic merges several source tables", sink, snapshot)
 	case !s.complete:
 		j.strictly(f, "sink %s has %s from before %s, which has not ended; audit again when it has", sink, plural.Count(s.lacking, "row"), snapshot)
 	default:
@@ -58,14 +67,60 @@ func (j *judge) snapshots(sink, topic string, s *snapshotFacts) {
 // unmarkedEvents reports that a topic may have snapshots which its records do not show. That fails no audit, because
 // the records need not be Debezium's, unless the configuration says so.
 func (j *judge) unmarkedEvents(sink string, s *snapshotFacts) {
-	text := fmt.Sprintf("sink %s was not searched for rows that a later snapshot lacks, because records lack the fields __op and __source_snapshot; "+
-		"if they are Debezium's flattened events, set add.fields=op,table,source.snapshot in ExtractNewRecordState, and take a snapshot", sink)
+	text := fmt.Sprintf(notSearched+"records lack the fields __op and __source_snapshot; "+
+		"if they are Debezium's flattened events, set add.fields=op,table,source.snapshot in ExtractNewRecordState, and take a snapshot", sink, "a later snapshot")
 	if s.replaces {
 		j.strictly(findingAt(*s.unmarked.Partition, "uncompared", sink), "%s; until then, decode.value.snapshots: replace has no effect on topic %s",
 			text, termtext.Line(s.unmarked.Partition.Topic))
 	} else if !slices.Contains(j.report.Notes, text) {
 		j.note("%s", text)
 	}
+}
+
+// missedTopics notes the topics of each replica that have no record of its latest repeated snapshot. That fails no audit,
+// because a snapshot may be one of only some tables.
+func (j *judge) missedTopics() {
+	for _, sink := range j.facts.Sinks {
+		topics := map[string]*snapshotFacts{}
+		for at, s := range j.report.snapshots {
+			if at.sink == sink.Name {
+				topics[at.topic] = s
+			}
+		}
+		if begin, missed := missedByLatestSnapshot(topics); len(missed) > 0 {
+			j.note(notSearched+"these topics have no record of it; a table sends none if it is empty, "+
+				"and also if the snapshot omits it or has not reached it, so compare these tables with the source:\n  %s",
+				sink.Name, snapshotAt(begin), strings.Join(missed, "\n  "))
+		}
+	}
+}
+
+// missedByLatestSnapshot returns the latest first record of a repeated snapshot among some topics, and lines that name
+// the topics which it has missed.
+func missedByLatestSnapshot(topics map[string]*snapshotFacts) (begin fold.Position, missed []string) {
+	var borders []int64
+	for _, s := range topics {
+		borders = append(borders, s.borders...)
+		if s.repeated {
+			begin = laterOf(begin, s.begin)
+		}
+	}
+	if begin.Partition == nil {
+		return begin, nil
+	}
+	var border int64
+	for _, at := range borders {
+		if at < begin.Timestamp {
+			border = max(border, at)
+		}
+	}
+	var names limitedTexts
+	for _, topic := range slices.Sorted(maps.Keys(topics)) {
+		if topics[topic].missedBy(begin, border) {
+			names.add(termtext.Line(topic))
+		}
+	}
+	return begin, names.all()
 }
 
 // removalOfLacking says how to remove the rows that a complete snapshot lacks.

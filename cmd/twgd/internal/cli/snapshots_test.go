@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -54,4 +55,37 @@ func TestTheRowsThatASecondSnapshotLacksGoOnlyWithAllowLoss_Slow(t *testing.T) {
 	l.run(exit.Done, "apply --yes --allow-loss")
 	l.run(exit.Done, "audit --values --strict", "3 rows compared")
 	l.wantsOpen("")
+}
+
+func TestAnAuditNotesTheTablesThatASecondSnapshotHasNotSent_Slow(t *testing.T) {
+	t.Parallel()
+	l := newDamageLab(t, "delta", deltaTables)
+	debeziumReplica(l)
+	l.configure()
+	now := time.Now().Add(-time.Minute)
+	snapshot := func(topics ...string) string {
+		for n, topic := range topics {
+			marks := []string{"first_in_data_collection", "last_in_data_collection"}
+			if n == len(topics)-1 {
+				marks[1] = "last"
+			}
+			for id, mark := range marks {
+				now = now.Add(time.Second)
+				event := fmt.Appendf(nil, `{"op":"r","after":{"id":%d},"source":{"table":%q,"snapshot":%q}}`, id, topic, mark)
+				l.must(l.client.ProduceSync(l.Context(), &kgo.Record{Topic: topic, Key: fmt.Append(nil, id), Value: event, Timestamp: now}).FirstErr())
+			}
+		}
+		l.run(exit.Done, "run --once")
+		_, unsent, _ := strings.Cut(l.run(exit.Done, "audit --values --strict"), "these topics have no record of it")
+		_, topicLines, _ := strings.Cut(unsent, "\n")
+		return strings.TrimSpace(topicLines)
+	}
+	for _, c := range []struct {
+		sent   []string
+		unsent string
+	}{{[]string{hit, spared}, ""}, {[]string{hit, spared}, ""}, {[]string{hit}, spared}, {[]string{spared, hit}, ""}, {[]string{hit}, spared}} {
+		if got := snapshot(c.sent...); got != c.unsent {
+			t.Errorf("after a snapshot of %v, the audit notes %q, want %q", c.sent, got, c.unsent)
+		}
+	}
 }
