@@ -148,7 +148,11 @@ func (s *Sink) nameFor(topic string) catalog.Name {
 
 func (s *Sink) tableOf(topic string) *table {
 	name := s.nameFor(topic)
-	return s.shared.Table(name.String(), func() lakehouse.Table {
+	identity := name.String()
+	if s.known.IgnoresCase {
+		identity = strings.ToLower(identity)
+	}
+	return s.shared.Table(identity, func() lakehouse.Table {
 		t := newTable(s, name, s.overrides.For(topic))
 		if s.KeepsLatest() {
 			t.deletedKeys = newDeletedKeys(t)

@@ -26,6 +26,7 @@ type Service struct {
 
 	FlatNamespaces bool           // a namespace has one level
 	notInName      *regexp.Regexp // characters that a table's name cannot have, once it is in lower case
+	IgnoresCase    bool           // names that differ only in letter case are those of one table
 	LowerCase      bool           // a column with a capital letter hides the table from query engines
 	PortableTypes  bool           // it has no uuid, fixed or time, and no required nested fields
 	NoTransforms   bool           // tables are partitioned only by the values of columns
@@ -50,7 +51,7 @@ var services = []Service{
 		Compacts: true, DeletesFiles: true, metadataLimit: 50_000_000},
 	{Key: "glue", Title: "Glue",
 		address: regexp.MustCompile(`(?m)^host=(.*\.)?glue[.-].*amazonaws\.com|^sigv4=glue$`), reply: regexp.MustCompile(`^rest\.signing-name=glue$`),
-		NeedsLocation: true, FlatNamespaces: true, FlatPartitions: true, metadataLimit: 20_000_000},
+		NeedsLocation: true, FlatNamespaces: true, IgnoresCase: true, FlatPartitions: true, metadataLimit: 20_000_000},
 	{Key: "unity", Title: "Unity Catalog",
 		address:   regexp.MustCompile(`(?m)^path=.*/unity-catalog/iceberg-rest$`),
 		tokenPath: "/oidc/v1/token", scope: "all-apis",
@@ -71,7 +72,7 @@ var services = []Service{
 }
 
 // nativeGlue is Glue through its own API, where the limits of its REST endpoint do not apply.
-var nativeGlue = Service{Key: "glue", Title: "Glue", Native: true, NeedsLocation: true, FlatNamespaces: true}
+var nativeGlue = Service{Key: "glue", Title: "Glue", Native: true, NeedsLocation: true, FlatNamespaces: true, IgnoresCase: true}
 
 // marks returns what identifies a service before it is contacted, as lines of key=value.
 func (c *Config) marks() string {
