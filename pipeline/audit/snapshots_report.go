@@ -38,7 +38,8 @@ func (j *judge) snapshots(sink, topic string, s *snapshotFacts) {
 		f := findingAt(*at.Partition, change.TablesEmptied, sink)
 		f.Span = new(only(at.Offset))
 		f.Text = fmt.Sprintf("topic %s merges several source tables, and a truncate or a snapshot of one has removed the rows of others from sink %s; "+
-			"let the router add its field to the keys, have the source send those tables again, and then run %s", termtext.Line(topic), sink, accept(f.Kind))
+			"send those tables again with an incremental snapshot, and then run %s; "+
+			"from now on, use neither TRUNCATE nor snapshots: replace for this topic", termtext.Line(topic), sink, accept(f.Kind))
 		j.report.Findings = append(j.report.Findings, f)
 	}
 	if s.unmarked.Partition != nil {

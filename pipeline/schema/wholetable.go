@@ -17,7 +17,7 @@ import (
 const truncateRefusal = sinks.ReasonContract + ": the source table was truncated; to remove the older rows, set decode.value.truncates: apply and run `twgd apply`"
 
 const mergedTruncateRefusal = sinks.ReasonContract + ": a source table was truncated, but the keys show that the topic merges several tables, so all rows stay; " +
-	"send tombstones for that table's rows, or, if the topic has only one table, set decode.value.truncates: force and run `twgd apply`"
+	"send tombstones for that table's rows, and then dismiss this event with `twgd quarantine dismiss`; if the topic has only one table, set decode.value.truncates: force and run `twgd apply`"
 
 // routerField is the field that Debezium's ByLogicalTableRouter adds to keys by default, to keep merged tables apart.
 const routerField = "__dbz__physicalTableIdentifier"

@@ -118,6 +118,26 @@ func TestRowsThatASecondSnapshotLacksAreReportedAndRemovedOnRequest_Long(t *test
 	r.loadCleanly()
 }
 
+func TestErasingTheBoundsOfASnapshotBringsNoRemovedRowBack_Long(t *testing.T) {
+	r := newDebeziumReplicas(t, 1)
+	r.value["snapshots"] = "replace"
+	r.Send(append(snapshotOf("orders", 1, 2, 3, 4), snapshotOf("orders", 1, 3, 4)...)...)
+	r.loadCleanly()
+	r.have("orders", "name", "r1 r3 r4")
+	r.node.Start()
+	for _, id := range []string{"1", "4"} {
+		r.twgd(0, "forget --stream s --yes --where _key.id="+id)
+	}
+	r.node.Stop()
+	r.loadCleanly()
+	r.have("orders", "name", "r3")
+	for _, sink := range r.node.Streams[0].Sinks {
+		r.twgd(0, "sink rebuild s/"+sink.Name)
+	}
+	r.loadCleanly()
+	r.have("orders", "name", "r3")
+}
+
 // flattened returns events as ExtractNewRecordState leaves them, with some values of its option add.fields.
 func flattened(t *testing.T, events []harness.Record, added ...string) []harness.Record {
 	for i := range events {
@@ -190,7 +210,8 @@ func TestASnapshotRemovesOnlyClearlyOlderRowsOfOtherPartitions_Long(t *testing.T
 	r.have("orders", "name", "R3 R4")
 }
 
-func TestATruncateOfOneShardLeavesTheRowsOfAllShards_Long(t *testing.T) {
+// truncateOneOfTwoShards returns replicas that have rejected a truncate of the shard sh1. Each shard has the ids 1 and 2.
+func truncateOneOfTwoShards(t *testing.T) debeziumReplicas {
 	r := newDebeziumReplicas(t, 1)
 	r.value["snapshots"] = "replace"
 	for _, shard := range []string{"sh1", "sh2"} {
@@ -202,6 +223,21 @@ func TestATruncateOfOneShardLeavesTheRowsOfAllShards_Long(t *testing.T) {
 	r.loadCleanly()
 	r.Send(truncateOf("sh1"))
 	r.twgd(1, "run --once", "sink SINK: 0 rows written, 1 record rejected")
+	return r
+}
+
+func TestTombstonesAndADismissalCompleteTheTruncateOfOneShard_Long(t *testing.T) {
+	r := truncateOneOfTwoShards(t)
+	r.twgd(0, "quarantine cat", "send tombstones for that table's rows, and then dismiss this event with `\\S+ quarantine dismiss`")
+	r.Send(harness.Record{Key: []byte(`{"id":1,"shard":"sh1"}`)}, harness.Record{Key: []byte(`{"id":2,"shard":"sh1"}`)})
+	r.twgd(0, "run --once")
+	r.twgd(0, "quarantine dismiss --all")
+	r.loadCleanly()
+	r.have("orders", "shard", "sh2 sh2")
+}
+
+func TestATruncateOfOneShardLeavesTheRowsOfAllShards_Long(t *testing.T) {
+	r := truncateOneOfTwoShards(t)
 	r.have("orders", "name", "r1 r1 r2 r2")
 	printed := r.twgd(0, "quarantine cat", "the topic merges several tables.*truncates: force")
 	r.twgd(3, "audit --values", "sink SINK, .*the source table was truncated, but the sink has kept its earlier rows")
@@ -218,7 +254,7 @@ func TestAnAuditFindsATruncateThatHasEmptiedOtherTablesWithUniqueKeys_Long(t *te
 	r.twgd(0, "audit --values --strict")
 	r.Send(truncateOf("sh1"))
 	r.twgd(0, "run --once")
-	printed := r.twgd(3, "audit --values", "has removed the rows of others from sink SINK")
+	printed := r.twgd(3, "audit --values", "has removed the rows of others from sink SINK; send those tables again with an incremental snapshot")
 	r.Send(sourceEvent("sh2", "r", "incremental", 3), sourceEvent("sh2", "r", "incremental", 4))
 	r.twgd(3, "run --once --strict")
 	r.follow(printed, "raw accept-gaps")
