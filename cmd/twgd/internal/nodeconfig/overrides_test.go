@@ -51,12 +51,25 @@ func TestOverridesWithoutEffectAreRefused(t *testing.T) {
 		{"{topic}", "", `keep: latest, overrides: [{match: a, key: [id, id]}]`, "overrides[0].key", "repeated"},
 		{"{topic}", "", byValue + `overrides: [{match: a, key: []}]`, "overrides[0].key", "key_from: value needs"},
 		{"{topic}", "from: copy, ", byValue + `overrides: [{match: a, key: [sku]}]`, "overrides[0].key", "a derived table finds the keys of deletes"},
+		{"{topic}", "from: copy, ", `keep: latest, overrides: [{match: a, key: [id], key_from: value}]`, "overrides[0].key_from", "in the same part of their records"},
 	} {
 		for _, sink := range lakeSinks {
 			_, err := parse(streamWith(c.from + strings.Replace(sink, "NAME", c.table, 1) + ", " + c.options + "}"))
 			if text := fmt.Sprint(err); !strings.Contains(text, "."+c.path+":") || !strings.Contains(text, c.cause) {
 				t.Errorf("%s with %s: got %v, want %q at %s", sink, c.options, err, c.cause, c.path)
 			}
+		}
+	}
+}
+
+func TestPostgresRefusesTheOverridesThatItCannotFollow(t *testing.T) {
+	const sink = `postgres: {dsn: "postgres://localhost:1/db", table: "{topic}", rows: typed, keep: latest, overrides: [{match: a, %s}]}`
+	for _, c := range []struct{ from, options, want string }{
+		{"", "partition_by: [day]", "overrides[0].partition_by: a Postgres sink does not partition"},
+		{"from: copy, ", "key: [id], key_from: value", "overrides[0].key_from: a derived table finds the keys of all topics"},
+	} {
+		if _, err := parse(streamWith(c.from + fmt.Sprintf(sink, c.options))); !strings.Contains(fmt.Sprint(err), c.want) {
+			t.Errorf("%s: got %v, want %q", c.options, err, c.want)
 		}
 	}
 }
