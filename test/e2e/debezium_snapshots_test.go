@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"encoding/json"
 	"fmt"
 	"regexp"
 	"strings"
@@ -111,8 +112,78 @@ func TestRowsThatASecondSnapshotLacksAreReportedAndRemovedOnRequest_Long(t *test
 	// Debezium does not mark the start of a snapshot with one row, so only an audit finds it.
 	r.Send(snapshotOf("orders", 4)...)
 	r.twgd(0, "run --once")
-	r.follow(r.twgd(3, "audit --values", "sink SINK keeps 2 rows .*insert and delete their keys"), "raw accept-gaps")
+	printed = r.twgd(3, "audit --values", "sink SINK keeps 2 rows .*insert and delete their keys")
+	r.twgd(3, "run --once --strict", "sink SINK .*insert and delete those keys")
+	r.follow(printed, "raw accept-gaps")
 	r.loadCleanly()
+}
+
+func TestErasingTheBoundsOfASnapshotBringsNoRemovedRowBack_Long(t *testing.T) {
+	r := newDebeziumReplicas(t, 1)
+	r.value["snapshots"] = "replace"
+	r.Send(append(snapshotOf("orders", 1, 2, 3, 4), snapshotOf("orders", 1, 3, 4)...)...)
+	r.loadCleanly()
+	r.have("orders", "name", "r1 r3 r4")
+	r.node.Start()
+	for _, id := range []string{"1", "4"} {
+		r.twgd(0, "forget --stream s --yes --where _key.id="+id)
+	}
+	r.node.Stop()
+	r.loadCleanly()
+	r.have("orders", "name", "r3")
+	for _, sink := range r.node.Streams[0].Sinks {
+		r.twgd(0, "sink rebuild s/"+sink.Name)
+	}
+	r.loadCleanly()
+	r.have("orders", "name", "r3")
+}
+
+// flattened returns events as ExtractNewRecordState leaves them, with some values of its option add.fields.
+func flattened(t *testing.T, events []harness.Record, added ...string) []harness.Record {
+	for i := range events {
+		var event struct {
+			Op            string
+			After, Source map[string]any
+		}
+		harness.Must(t, json.Unmarshal(events[i].Value, &event))
+		event.Source["op"] = event.Op
+		for _, path := range added {
+			event.After["__"+strings.ReplaceAll(path, ".", "_")] = event.Source[strings.TrimPrefix(path, "source.")]
+		}
+		row, err := json.Marshal(event.After)
+		harness.Must(t, err)
+		events[i].Value = row
+	}
+	return events
+}
+
+func TestFlattenedEventsShowASecondSnapshotIfTheyHaveItsMarks_Long(t *testing.T) {
+	r := newDebeziumReplicas(t, 1)
+	r.value["unwrap"] = "connect"
+	delete(r.value, "truncates")
+	const unchecked = "sink SINK was not searched for rows that a later snapshot lacks.*add.fields=op,table,source.snapshot"
+	r.Send(flattened(t, snapshotOf("orders", 1, 2, 3))...)
+	r.loadCleanly()
+	r.twgd(0, "audit --values --strict", unchecked)
+
+	r.Send(flattened(t, snapshotOf("orders", 1, 3), "op", "source.snapshot")...)
+	r.twgd(3, "run --once --strict", "sink SINK .*another snapshot")
+	printed := r.twgd(3, "audit --values", "sink SINK keeps 1 row that the snapshot at offset 3 ", "sink SINK keeps, although .*\n +id=2\n")
+	if strings.Contains(printed, "not searched") {
+		t.Errorf("the audit has searched all rows, but says:\n%s", printed)
+	}
+	r.value["snapshots"] = "replace"
+	r.follow(printed, "apply")
+	r.have("orders", "name", "r1 r3")
+	r.twgd(0, "audit --values --strict")
+
+	r.Send(flattened(t, snapshotOf("orders", 3, 4), "op", "table", "source.snapshot")...)
+	r.loadCleanly()
+	r.have("orders", "name", "r3 r4")
+
+	r.Send(flattened(t, snapshotOf("orders", 4, 5))...)
+	r.twgd(0, "run --once", "replace has no effect")
+	r.twgd(3, "audit --values --strict", unchecked+".*replace has no effect")
 }
 
 func TestASnapshotRemovesOnlyClearlyOlderRowsOfOtherPartitions_Long(t *testing.T) {
@@ -139,7 +210,8 @@ func TestASnapshotRemovesOnlyClearlyOlderRowsOfOtherPartitions_Long(t *testing.T
 	r.have("orders", "name", "R3 R4")
 }
 
-func TestATruncateOfOneShardLeavesTheRowsOfAllShards_Long(t *testing.T) {
+// truncateOneOfTwoShards returns replicas that have rejected a truncate of the shard sh1. Each shard has the ids 1 and 2.
+func truncateOneOfTwoShards(t *testing.T) debeziumReplicas {
 	r := newDebeziumReplicas(t, 1)
 	r.value["snapshots"] = "replace"
 	for _, shard := range []string{"sh1", "sh2"} {
@@ -151,6 +223,21 @@ func TestATruncateOfOneShardLeavesTheRowsOfAllShards_Long(t *testing.T) {
 	r.loadCleanly()
 	r.Send(truncateOf("sh1"))
 	r.twgd(1, "run --once", "sink SINK: 0 rows written, 1 record rejected")
+	return r
+}
+
+func TestTombstonesAndADismissalCompleteTheTruncateOfOneShard_Long(t *testing.T) {
+	r := truncateOneOfTwoShards(t)
+	r.twgd(0, "quarantine cat", "send tombstones for that table's rows, and then dismiss this event with `\\S+ quarantine dismiss`")
+	r.Send(harness.Record{Key: []byte(`{"id":1,"shard":"sh1"}`)}, harness.Record{Key: []byte(`{"id":2,"shard":"sh1"}`)})
+	r.twgd(0, "run --once")
+	r.twgd(0, "quarantine dismiss --all")
+	r.loadCleanly()
+	r.have("orders", "shard", "sh2 sh2")
+}
+
+func TestATruncateOfOneShardLeavesTheRowsOfAllShards_Long(t *testing.T) {
+	r := truncateOneOfTwoShards(t)
 	r.have("orders", "name", "r1 r1 r2 r2")
 	printed := r.twgd(0, "quarantine cat", "the topic merges several tables.*truncates: force")
 	r.twgd(3, "audit --values", "sink SINK, .*the source table was truncated, but the sink has kept its earlier rows")
@@ -167,7 +254,7 @@ func TestAnAuditFindsATruncateThatHasEmptiedOtherTablesWithUniqueKeys_Long(t *te
 	r.twgd(0, "audit --values --strict")
 	r.Send(truncateOf("sh1"))
 	r.twgd(0, "run --once")
-	printed := r.twgd(3, "audit --values", "has removed the rows of others from sink SINK")
+	printed := r.twgd(3, "audit --values", "has removed the rows of others from sink SINK; send those tables again with an incremental snapshot")
 	r.Send(sourceEvent("sh2", "r", "incremental", 3), sourceEvent("sh2", "r", "incremental", 4))
 	r.twgd(3, "run --once --strict")
 	r.follow(printed, "raw accept-gaps")
