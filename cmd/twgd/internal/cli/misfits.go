@@ -49,7 +49,7 @@ func misfitLines(s *pipeline.Status) (lines []string) {
 	for _, k := range s.Sinks {
 		if len(s.Topics) > 1 && len(k.Misfits) > 0 { // a declaration would add the column to the tables of all topics
 			m := k.Misfits[0]
-			return append(lines, "to change a column's type in one topic: "+remedy.RetypeCommand(s.Name, m.Topic, m.Field, "TYPE"))
+			return append(lines, "to change a column's type in one topic, take its TYPE from `twgd audit --values`: "+remedy.RetypeCommand(s.Name, m.Topic, m.Field, "TYPE"))
 		}
 	}
 	return append(lines, "to change a column's type, declare it in decode.value.columns, and run: twgd apply --stream "+s.Name)

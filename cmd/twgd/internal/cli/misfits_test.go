@@ -86,7 +86,7 @@ func TestMisfitsOfARunningNode_Slow(t *testing.T) {
 func TestMisfitsInOneOfSeveralTopicsSuggestARetypeOfThatTopic(t *testing.T) {
 	lines := misfitLines(&pipeline.Status{Name: "shop", Topics: map[string]int{"users": 1, "items": 1},
 		Sinks: []pipeline.SinkStatus{{Name: "db", Misfits: []pipeline.MisfitStatus{{Topic: "users", Field: "zip", Values: 2, Outcome: "extra"}}}}})
-	const want = "to change a column's type in one topic: twgd columns retype -c FILE --stream shop --topic users --column zip --type TYPE"
+	const want = "to change a column's type in one topic, take its TYPE from `twgd audit --values`: twgd columns retype -c FILE --stream shop --topic users --column zip --type TYPE"
 	if got := lines[len(lines)-1]; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
