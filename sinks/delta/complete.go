@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/table/complete"
+	"github.com/stream-arrow/twgd/sinks/internal/lakehouse"
 )
 
 // This file stores through what time a table is complete. That time is an operation parameter and not a txn action,
@@ -106,6 +107,7 @@ func (t *table) currentVersion(ctx context.Context) (none complete.Version, _ er
 			return none, err
 		}
 		if same {
+			t.log.Shed(shedAfter * lakehouse.IdleAfter(t.sink.config.RollAge()))
 			t.report()
 			return t.seen.Version, nil
 		}

@@ -31,6 +31,9 @@ const (
 	minParked = 32 << 10
 	// maxPacked is the memory up to which the state of an idle table is packed.
 	maxPacked = 1 << 20
+	// shedAfter is for how many times lakehouse.IdleAfter a parked state is kept. By then, its polls have made more
+	// requests than reading its log again does.
+	shedAfter = 12
 )
 
 // counted returns the memory that counts against the limit.

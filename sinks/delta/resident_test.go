@@ -108,3 +108,36 @@ func TestTheStateOfAnIdleTableIsPackedAndContinues(t *testing.T) {
 		}
 	})
 }
+
+func TestATableThatStaysIdleShedsItsStateAndStillNoticesOtherWriters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newReplica(t)
+		distantTables(l, 1<<20)
+		s, first := l.sink(), ofTopics(2, 0)
+		l.write(s, first...)
+		time.Sleep(time.Hour)
+		l.write(s, ofTopics(1, 1)...)
+		idle := s.tableOf(first[1].Partition.Topic)
+		poll := func(want int64) {
+			t.Helper()
+			time.Sleep(2 * time.Hour)
+			if got := must(s.Coverage(t.Context(), first[1].Partition)); got.String() != sinks.Prefix(want).String() {
+				t.Errorf("the idle table covers %v, want %d offsets", got, want)
+			}
+		}
+		poll(1)
+		poll(1)
+		if idle.log.State != nil {
+			t.Fatal("a poll has restored the state")
+		}
+		unparked := idle.log
+		unparked.Unpark()
+		if unparked.State != nil {
+			t.Error("the state is still in memory")
+		}
+		l.write(l.sink(), ofTopics(2, 1)[1])
+		poll(2)
+		l.write(s, ofTopics(2, 2)[1])
+		poll(3)
+	})
+}

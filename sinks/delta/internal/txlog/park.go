@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"time"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/process/scratch"
@@ -16,6 +17,8 @@ type parked struct {
 	file   *os.File // nil if these are in packed
 	size   int      // of file
 	packed packed.Bytes
+	since  time.Time
+	shed   bool // only the version is left
 }
 
 // These estimate the memory of an action in a State: without its statistics, and with them.
@@ -58,6 +61,7 @@ func (l *Log) Pack() {
 }
 
 func (l *Log) park(p parked) {
+	p.since = time.Now()
 	p.head = *l.State
 	if p.head.Metadata != nil {
 		metadata := *p.head.Metadata // other states share the original
@@ -72,6 +76,17 @@ func (l *Log) park(p parked) {
 	l.State = nil
 }
 
+// Shed frees a state that has been parked for some time, except for what ParkedIsCurrent needs. The next Update reads
+// the log again.
+func (l *Log) Shed(after time.Duration) {
+	p := l.parked
+	if p == nil || p.shed || time.Since(p.since) < after {
+		return
+	}
+	l.Close()
+	l.parked = &parked{head: State{Version: p.head.Version}, shed: true}
+}
+
 func (p *parked) read() ([]byte, error) {
 	if p.file == nil {
 		return p.packed.Expand()
@@ -81,13 +96,17 @@ func (p *parked) read() ([]byte, error) {
 	return data, err
 }
 
-// Unpark restores a parked state. If its file cannot be read, State stays nil, and the next Update reads the log again.
+// Unpark restores a parked state. If it was shed or its file cannot be read, State stays nil, and the next Update reads
+// the log again.
 func (l *Log) Unpark() {
 	p := l.parked
 	if p == nil {
 		return
 	}
 	defer l.Close()
+	if p.shed {
+		return
+	}
 	data, err := p.read()
 	if err == nil && readState(data, &p.head) == nil {
 		l.State = &p.head
