@@ -114,6 +114,9 @@ func (m *Meter) Sample(now time.Time) {
 	}
 }
 
+// restart forgets the samples of an outage, whose rate says nothing about the catch-up that follows it.
+func (m *Meter) restart(now time.Time) { m.samples = []sample{{now, m.Done, m.Grown}} }
+
 // Rate returns the offsets that are done per second, and when records more will be done while the work
 // goes on growing. If more has grown than was done in the last minute, the last seconds decide: work
 // that has grown at once, such as at the first start, is caught up with afterwards.

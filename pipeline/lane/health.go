@@ -190,6 +190,7 @@ func (l *Lane) endFaultIfIdle() {
 func (l *Lane) endFault() {
 	if l.mu.health.failing() {
 		l.opt.Log.Info("sink recovered; writes resumed", "sink", l.opt.Name, "event", true)
+		l.mu.meter.restart(time.Now())
 	}
 	l.mu.health = health{state: live}
 }

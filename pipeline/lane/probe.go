@@ -73,6 +73,9 @@ func (l *Lane) noteTableAnswered(t *table, now time.Time) {
 	t.failures = 0
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.mu.outage.active {
+		l.mu.meter.restart(now)
+	}
 	l.mu.outage.end(now)
 	if l.failingTables == 0 {
 		l.mu.outage.probe.Reset()

@@ -63,6 +63,27 @@ func TestTablesThatFailAlikeBackOffTogetherAndCatchUpWithinAMinute(t *testing.T)
 	}
 }
 
+func TestTheRateOfACatchUpLeavesOutTheOutage(t *testing.T) {
+	inBothOrders(t, func(t *testing.T, opt Options) {
+		topics := topicNames("t", 4)
+		runLake(t, opt, topics, func(s *lake) {
+			s.feed(time.Minute, topics...)
+			for range 3 {
+				s.requestsInAMinute(func() error { return errDown }, topics)
+			}
+			backlog := s.lane.Status().Behind.Records
+			s.setFault(nil)
+			for s.lane.Status().Behind.Records > 0 {
+				time.Sleep(time.Second)
+			}
+			time.Sleep(time.Second)
+			if rate := s.lane.Status().Behind.Rate; backlog < 700 || rate < 1.5*float64(backlog)/measured.Seconds() {
+				t.Errorf("a backlog of %d records was written at a rate of %.1f", backlog, rate)
+			}
+		})
+	})
+}
+
 func TestBrokenTablesDoNotProlongAnOutage(t *testing.T) {
 	sound, broken := topicNames("sound", 10), topicNames("broken", 10)
 	all := append(broken, sound...)
