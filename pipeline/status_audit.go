@@ -127,6 +127,8 @@ func (s *Stream) auditRemedy(v *verdicts.Verdict, open []Finding) string {
 		return "not repaired automatically (" + v.Obstacle + "); run `twgd apply -c FILE`"
 	case s.cfg.Audit.Repair:
 		return "a node will repair it"
+	case v.Faults > 0: // such as a backlog, which may have ended since
+		return "to repair it, run `twgd apply -c FILE`; if that has nothing to do, run `twgd audit --values -c FILE`"
 	}
 	return "to repair it, run `twgd apply -c FILE`"
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/audit"
 	"github.com/stream-arrow/twgd/pipeline/internal/apply"
 	"github.com/stream-arrow/twgd/pipeline/internal/verdicts"
+	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
@@ -61,6 +62,11 @@ func (s *Stream) auditWorker(o *openStream) *verdicts.Worker {
 		}
 	}
 	return verdicts.New(options)
+}
+
+// lagging reports whether a sink is behind, or takes no rows.
+func (o *openStream) lagging(sink string) bool {
+	return slices.ContainsFunc(o.lanes, func(l *lane.Lane) bool { return l.Name() == sink && l.Status().State != "live" })
 }
 
 // rawDigest returns a text that changes when raw gets a record.

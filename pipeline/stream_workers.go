@@ -43,6 +43,7 @@ func (s *Stream) workers(o *openStream) []worker {
 		{always, untilStop, o.suspects.Run},
 		{always, untilStop, o.reviews.Run},
 		{always, untilStop, o.audits.Run},
+		{always, untilStop, func(ctx context.Context) { o.audits.WatchBacklogs(ctx, o.lagging) }},
 		{o.restore != nil, untilStop, o.restore.Run},
 		{ingests, untilStop, o.trimmer.RetainRaw},
 		{ingests, untilStop, o.trimmer.ExpireFiles},
