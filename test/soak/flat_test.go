@@ -3,10 +3,14 @@
 package soak
 
 import (
+	"flag"
 	"slices"
 	"testing"
 	"time"
 )
+
+// The caches and the budget for the polls of idle tables take a quarter of an hour to fill, so -duration is too short.
+var turnoverFor = flag.Duration("turnover", time.Hour, "how long topics come and go; a shorter run is only good for profiles")
 
 // sampleEvery is in seconds. It shares no factor with topicEvery, so the samples cover all phases of a topic's life.
 const sampleEvery = 7
@@ -59,7 +63,7 @@ func TestCostsStayFlatWhileTopicsAndSchemasChange(t *testing.T) {
 	var quarters [4]quarter
 	began := time.Now()
 	for i := range quarters {
-		for range int(duration.Seconds()) / len(quarters) {
+		for range int(turnoverFor.Seconds()) / len(quarters) {
 			time.Sleep(time.Until(began.Add(time.Duration(load.second) * time.Second)))
 			load.step()
 			if load.second%sampleEvery == 0 {
