@@ -6,7 +6,8 @@ import (
 	"github.com/stream-arrow/twgd/internal/format/binenc"
 )
 
-// This file encodes the schema, txn actions, times, files and recent tombstones of a parked state. Only the process that wrote them reads them.
+// This file encodes the schema, txn actions, times, files and recent tombstones of a parked state. Only the process that
+// wrote them reads them.
 
 func appendState(b []byte, s *State) []byte {
 	if s.Metadata != nil {
