@@ -4,8 +4,6 @@ package cluster
 
 import (
 	"net/url"
-	"slices"
-	"strings"
 	"testing"
 
 	"github.com/stream-arrow/twgd/test/fleet"
@@ -50,20 +48,12 @@ func (l *lakes) addSinks(o *fleet.Options, s *harness.Stream) {
 		harness.Sink{Name: "delta", Other: map[string]any{"delta": map[string]any{"to": l.delta, "roll": roll}}})
 }
 
-// verify compares what pyiceberg and deltalake read with the stream's Postgres table. Stream.Verify must have compared
-// that table with what was produced.
+// verify compares what pyiceberg and deltalake read with what was produced. It follows Stream.Verify.
 func (l *lakes) verify(s *fleet.Stream) {
 	t := l.t
-	want := harness.TableRows(t, s.DSN, fleet.Table)
 	var inIceberg, inDelta []harness.Held
 	harness.Must(t, l.catalog.Python(t.Context(), readIceberg, nil, &inIceberg))
 	harness.Must(t, servers.DeltaPython(t.Context(), readDelta, nil, &inDelta, suite.Local(t, l.delta)))
-	byID := func(a, b harness.Held) int { return strings.Compare(a.ID, b.ID) }
-	slices.SortFunc(want, byID)
-	for format, got := range map[string][]harness.Held{"Iceberg": inIceberg, "Delta": inDelta} {
-		slices.SortFunc(got, byID)
-		if !slices.Equal(got, want) {
-			t.Errorf("the %d rows in %s differ from the %d in Postgres; the first are %v and %v", len(got), format, len(want), got[:min(1, len(got))], want[0])
-		}
-	}
+	s.VerifyRows("ice", inIceberg)
+	s.VerifyRows("delta", inDelta)
 }

@@ -23,6 +23,10 @@ type Stream struct {
 	t         testing.TB
 	suite     *harness.Suite
 	raw, lake string
+
+	// Verify sets these.
+	produced []harness.Record
+	dropped  []harness.Dropped
 }
 
 // Table is the name of the stream's PostgreSQL table.
@@ -89,21 +93,28 @@ func (s *Stream) Verify(f *Fleet) []harness.Dropped {
 	f.Stop(Numbers(f.Running())...)
 
 	s.verifyRaw(produced)
-	contents := s.suite.Contents(s.Topic, produced, nil)
-	log := s.suite.Dropped(s.t, s.raw, s.Config.Name, false)
-	for name, rows := range map[string][]harness.Held{"db": harness.TableRows(s.t, s.DSN, Table), "lake": s.suite.LakeRows(s.t, s.lake, s.Config.Name)} {
-		s.suite.SameValues(s.t, name, s.Topic, produced, rows)
-		kept := contents.Present(s.t, name, rows)
-		contents.LeftOut(s.t, name, rows, log, true)
-		s.t.Logf("sink %s: %d rows of %d records; %d of %d duplicates were dropped", name, len(rows), len(produced), contents.Duplicates-kept, contents.Duplicates)
-		if kept == contents.Duplicates {
-			s.t.Errorf("sink %s: no duplicate was dropped", name)
-		}
-	}
+	s.produced = produced
+	s.dropped = s.suite.Dropped(s.t, s.raw, s.Config.Name, false)
+	s.VerifyRows("db", harness.TableRows(s.t, s.DSN, Table))
+	s.VerifyRows("lake", s.suite.LakeRows(s.t, s.lake, s.Config.Name))
 	if code, out := auditor.Ask("audit", "--rows"); code != 0 {
 		s.t.Errorf("audit --rows exited with code %d:\n%s", code, out)
 	}
-	return log
+	return s.dropped
+}
+
+// VerifyRows compares the rows of a sink with what was produced, and with the duplicate log. Sinks may differ in a logged
+// duplicate, because a shutdown can cut the write to that log short. For a further sink, call it after Verify.
+func (s *Stream) VerifyRows(sink string, rows []harness.Held) {
+	s.t.Helper()
+	contents := s.suite.Contents(s.Topic, s.produced, nil)
+	s.suite.SameValues(s.t, sink, s.Topic, s.produced, rows)
+	kept := contents.Present(s.t, sink, rows)
+	contents.LeftOut(s.t, sink, rows, s.dropped, true)
+	s.t.Logf("sink %s: %d rows of %d records; %d of %d duplicates were dropped", sink, len(rows), len(s.produced), contents.Duplicates-kept, contents.Duplicates)
+	if kept == contents.Duplicates {
+		s.t.Errorf("sink %s: no duplicate was dropped", sink)
+	}
 }
 
 func (s *Stream) verifyRaw(produced []harness.Record) {
