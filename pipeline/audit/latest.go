@@ -176,10 +176,18 @@ func (t *latestTable) readRows(ctx context.Context, offsets map[record.Partition
 	})
 }
 
-// dropRepaired removes the offsets from rejected that have been written since.
+// dropRepaired removes the offsets from rejected that have been written since, according to a rewrite or to their rows.
 func (t *latestTable) dropRepaired(ctx context.Context, rejected map[record.Partition]record.SpanSet) error {
 	hulls := map[record.Partition]record.SpanSet{}
 	for _, p := range t.partitions {
+		if rejected[p.Partition].Len() == 0 {
+			continue
+		}
+		rewritten, err := rejects.Repairs{Bucket: t.Bucket, Stream: t.Stream}.Offsets(ctx, t.Sinks[t.sink].Name, p.Partition)
+		if err != nil && !errors.Is(err, rejects.ErrCorrupt) { // findDismissed reports that
+			return err
+		}
+		rejected[p.Partition] = rejected[p.Partition].Difference(rewritten)
 		if set := rejected[p.Partition]; set.Len() > 0 {
 			hulls[p.Partition] = record.NewSpanSet(hull(set))
 		}

@@ -6,10 +6,8 @@ import (
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/internal/table/tablecopy"
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/rowstate"
-	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -43,7 +41,11 @@ func (a *auditor) findRepaired(ctx context.Context, f *PartitionFacts, i int) {
 		repaired.Union(more)
 	}
 	h.noteRepaired(repaired, err)
-	h.noteRepaired(a.appliedSweeps(ctx, f.Partition, i, subtract(rejected, repaired)))
+	if sinks.KeepsLatest(a.Sinks[i].Sink) && rejected.Len() > repaired.Len() {
+		// A replica has no row for a delete, a sweep or a superseded record. Its comparison of values requires their effect.
+		rewritten, err := rejects.Repairs{Bucket: a.Bucket, Stream: a.Stream}.Offsets(ctx, a.Sinks[i].Name, f.Partition)
+		h.noteRepaired(intersect(rejected, rewritten), err)
+	}
 }
 
 // findDismissed stops counting the rejects that an operator has dismissed.
@@ -75,19 +77,6 @@ func (t *latestTable) ignoredRecords(ctx context.Context, p record.Partition, re
 	}
 	ignored.Union(intersect(rejected, offsets))
 	return ignored, err
-}
-
-// appliedSweeps returns the sweeps among some rejected records that a rebuild with an edited query has applied. They
-// have no rows of their own.
-func (a *auditor) appliedSweeps(ctx context.Context, p record.Partition, i int, rejected record.SpanSet) (record.SpanSet, error) {
-	if rejected.Len() == 0 || a.Sinks[i].Table == nil || !sinks.KeepsLatest(a.Sinks[i].Sink) {
-		return record.SpanSet{}, nil
-	}
-	rebuilt, err := rejects.Repairs{Bucket: a.Bucket, Stream: a.Stream}.Offsets(ctx, a.Sinks[i].Name, p)
-	if err != nil {
-		return record.SpanSet{}, err
-	}
-	return a.derivedWhere(ctx, p, i, intersect(rejected, rebuilt), func(d lane.Derived) bool { return tablecopy.IsSweep(d.Record) })
 }
 
 // noteErased stops counting the rejects whose records were erased.

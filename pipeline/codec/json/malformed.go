@@ -60,6 +60,8 @@ func diagnose(value []byte) string {
 		return "expected a JSON object, found an empty value"
 	case end >= 0 && s.at(s.space(end)) == '{':
 		return "expected one JSON object, found several values; produce one object per record"
+	case end >= 0 && s.space(end) == len(value) && value[start] == 'n':
+		return "expected a JSON object, found null; if Kafka Connect has written it for a delete, set decode.value.unwrap: connect and run `twgd apply`"
 	case end >= 0 && s.space(end) == len(value):
 		return "expected a JSON object, found " + describe(value[start]) + "; produce one object per record, or use rows: bytes"
 	case errors.As(stdjson.Unmarshal(value, new(stdjson.RawMessage)), &syntax):
