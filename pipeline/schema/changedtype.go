@@ -68,6 +68,30 @@ func (d *BatchDecoder) warnEncodedTimes(t *topic, writer []column.Field) {
 	}
 }
 
+const numberedKeyWarning = "a field of the record keys has changed from text to an integer, so a row whose key had another spelling, such as 002, " +
+	"may exist twice; unless you have done so since, set decode.value.snapshots: replace and take a snapshot"
+
+// noteNumberedKeys notes the fields of a key's schema whose integers go to a text column.
+func (d *BatchDecoder) noteNumberedKeys(t *topic, writer []column.Field) {
+	for i, at := range column.Match(t.shape.Fields, writer) {
+		f := writer[i]
+		isInteger := f.Type.Kind == column.Int32 || f.Type.Kind == column.Int64
+		if at >= 0 && isInteger && t.shape.Fields[at].Type.Kind == column.Text && !d.declares(f.Name) && !slices.Contains(t.numbered, f.Name) {
+			t.numbered = append(t.numbered, f.Name)
+		}
+	}
+}
+
+// warnNumberedKeys reports what the decoder of a replica's keys has noted. That decoder has no log.
+func (d *BatchDecoder) warnNumberedKeys() {
+	if !d.Unwrap.Replica {
+		return
+	}
+	for _, name := range d.keyDecoder.topicOf(d.lacks.topic).numbered {
+		d.warn(d.topicOf(d.lacks.topic), numberedKeyWarning, "field", name)
+	}
+}
+
 // warnChangedTypes reports the changed fields that have misfits among the values, with the command that makes room for them.
 func (d *BatchDecoder) warnChangedTypes(t *topic, values *column.Batch) {
 	if d.Log == nil || len(t.changed) == 0 {

@@ -117,3 +117,19 @@ func TestNoRetypeIsAdvisedForTheKeyOfAReplica(t *testing.T) {
 		t.Errorf("want a warning without a command, got %s", got)
 	}
 }
+
+func TestAKeyThatChangesFromTextToAnIntegerIsReported(t *testing.T) {
+	v := valuesOf(t, `{key: {format: json, unwrap: connect}, value: {format: json, unwrap: debezium}}`)
+	log := logged(v)
+	send := func(typ, id string) string {
+		key := enveloped(`{"type":"struct","fields":[{"type":"`+typ+`","field":"v"}]}`, `{"v":`+id+`}`)
+		cells(t, v.ForReplica(nil).Decoder(false), keyed(key, eventWith(`"type":"`+typ+`"`, id)))
+		return log.String()
+	}
+	if got := send("string", `"002"`); strings.Contains(got, "may exist twice") {
+		t.Errorf("before the change, the log has %s", got)
+	}
+	if got := send("int32", "2"); !strings.Contains(got, "may exist twice") {
+		t.Errorf("after the change, the log has %s", got)
+	}
+}

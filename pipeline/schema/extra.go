@@ -162,4 +162,7 @@ func (d *BatchDecoder) warnMisfits(t *topic, writer []column.Field, rules column
 		}
 	}
 	d.warnEncodedTimes(t, writer)
+	if d.keys {
+		d.noteNumberedKeys(t, writer)
+	}
 }

@@ -249,6 +249,7 @@ func (d *BatchDecoder) fillChanges(rows int) {
 func (d *BatchDecoder) Prepare(ctx context.Context) error {
 	if d.keysLack {
 		err := d.keyDecoder.Prepare(ctx)
+		d.warnNumberedKeys()
 		if e, ok := errors.AsType[*sinks.Error](err); ok {
 			e.Reason = ofKey(e.Reason)
 		}

@@ -110,6 +110,7 @@ type topic struct {
 	hasJSON  bool                  // one of the schemas is JSON
 	warned   []string
 	advised  []string // the columns whose misfits were explained
+	numbered []string // see noteNumberedKeys
 	whole    []string // see deferWholeNumbers
 	width    width    // of shape
 	rows     extended
