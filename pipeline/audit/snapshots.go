@@ -22,6 +22,7 @@ type sourceTable struct {
 	beforeBegin int64           // the timestamp of the record that precedes begin in its partition, or 0
 	closings    []int64         // the timestamps of its records that end a snapshot of all tables
 	unmarked    fold.Position   // its latest record that does not tell whether it is part of a snapshot
+	flattened   bool            // it has records with compare.Origin.Flattened
 	alone       bool            // begin is also the end, and has no mark of a first record
 	// since has, for each partition, the table's first record that its own truncates and snapshots have left.
 	since map[*record.Partition]fold.Position
@@ -39,6 +40,7 @@ type snapshotFacts struct {
 	keys         []string      // of some of them
 	emptied      fold.Position // a record whose row an event of another table has removed
 	unmarked     fold.Position // a record after begin that does not tell whether it is part of a snapshot
+	flattened    bool          // it has flattened events, which show no truncate
 	replaces     bool          // decode.value.snapshots is replace
 
 	// These relate the topic to the snapshots of other topics.
@@ -77,6 +79,7 @@ func (p *latestPartition) noteOrigin(id compare.Identity, at fold.Position) {
 	}
 	s := p.table.sourceTable(p.Partition.Topic, origin.Table)
 	s.earliest = earlierOf(s.earliest, at)
+	s.flattened = s.flattened || origin.Flattened
 	if origin.Closes {
 		s.closings = append(s.closings, at.Timestamp)
 	}
@@ -158,6 +161,7 @@ func (t *latestTable) describeSnapshots(partitions []*latestPartition, tables ma
 	for _, s := range tables {
 		f.begin = laterOf(f.begin, s.begin)
 		f.end = laterOf(f.end, s.end)
+		f.flattened = f.flattened || s.flattened
 		f.complete = s.hasEnded() && !slices.ContainsFunc(partitions, func(p *latestPartition) bool { return p.awaits(s.end) })
 		f.beyondOption = s.alone || f.replaces
 		f.repeated = f.repeated || s.begin.Partition != nil && (f.expired || precedes(s.earliest, s.begin))

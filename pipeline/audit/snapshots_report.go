@@ -45,6 +45,10 @@ func (j *judge) snapshots(sink, topic string, s *snapshotFacts) {
 	if s.unmarked.Partition != nil {
 		j.unmarkedEvents(sink, s)
 	}
+	if s.flattened {
+		j.noteOnce(fmt.Sprintf("sink %s was not checked for rows that a TRUNCATE has removed, because ExtractNewRecordState drops that event; "+
+			"use DELETE, or send the events without that transform", sink))
+	}
 	if !s.merged && s.lacking == 0 {
 		return
 	}
@@ -73,7 +77,14 @@ func (j *judge) unmarkedEvents(sink string, s *snapshotFacts) {
 	if s.replaces {
 		j.strictly(findingAt(*s.unmarked.Partition, "uncompared", sink), "%s; until then, decode.value.snapshots: replace has no effect on topic %s",
 			text, termtext.Line(s.unmarked.Partition.Topic))
-	} else if !slices.Contains(j.report.Notes, text) {
+	} else {
+		j.noteOnce(text)
+	}
+}
+
+// noteOnce adds a note that several topics may cause.
+func (j *judge) noteOnce(text string) {
+	if !slices.Contains(j.report.Notes, text) {
 		j.note("%s", text)
 	}
 }

@@ -29,7 +29,11 @@ func (d *BatchDecoder) findFlattenedBounds(t *topic, values *column.Batch) {
 				d.changes[i].Snapshot = boundsByMark[string(marks[c.row])]
 			}
 		}
-	} else if d.Unwrap.ReplacesOnSnapshot && hasRow(values) {
+		return
+	}
+	isRead := func(op []byte) bool { return string(op) == "r" }
+	mayBeSnapshot := operations == nil || slices.ContainsFunc(operations, isRead) // the mark of any other event is null
+	if d.Unwrap.ReplacesOnSnapshot && mayBeSnapshot && hasRow(values) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		d.warn(t, unmarkedWarning, "option", "decode.value.snapshots")

@@ -46,6 +46,17 @@ func TestReplicaRefusesATruncateIfARouterHasExtendedTheKeys(t *testing.T) {
 	}
 }
 
+func TestOnlyFlattenedEventsThatMayBeOfASnapshotNeedItsMark(t *testing.T) {
+	for row, warns := range map[string]bool{`{"id":1,"__op":"u","__source_snapshot":null}`: false, `{"id":1,"__op":"r"}`: true, `{"id":1}`: true} {
+		v := valuesOf(t, `{value: {format: json, snapshots: replace, unwrap: connect}}`)
+		log := logged(v)
+		cells(t, v.ForReplica(nil).Decoder(false), keyed("", row))
+		if strings.Contains(log.String(), "no effect") != warns {
+			t.Errorf("for %s, the log has %q", row, log)
+		}
+	}
+}
+
 func TestReplicaMarksTheBoundsOfSnapshotsInFlattenedEvents(t *testing.T) {
 	const withFields = `{"type":"struct","fields":[{"type":"int32","field":"id"},{"type":"string","field":"__op"},{"type":"string","field":"__source_snapshot"}]}`
 	for name, c := range map[string]struct{ options, schema, field string }{

@@ -180,10 +180,30 @@ func TestFlattenedEventsShowASecondSnapshotIfTheyHaveItsMarks_Long(t *testing.T)
 	r.Send(flattened(t, snapshotOf("orders", 3, 4), "op", "table", "source.snapshot")...)
 	r.loadCleanly()
 	r.have("orders", "name", "r3 r4")
+	r.twgd(0, "audit --values --strict", "sink SINK was not checked for rows that a TRUNCATE has removed")
 
 	r.Send(flattened(t, snapshotOf("orders", 4, 5))...)
 	r.twgd(0, "run --once", "replace has no effect")
 	r.twgd(3, "audit --values --strict", unchecked+".*replace has no effect")
+}
+
+func TestRejectedDeletesThatAnApplyHasWrittenPassAStrictAudit_Long(t *testing.T) {
+	r := newDebeziumReplicas(t, 1)
+	delete(r.value, "unwrap")
+	delete(r.value, "truncates")
+	r.value["others"] = "infer"
+	row := func(id int, value string) harness.Record {
+		return harness.Record{Key: fmt.Appendf(nil, `{"id":%d}`, id), Value: []byte(value)}
+	}
+	r.Send(row(1, `{"id":1,"name":"r1"}`), row(2, `{"id":2,"name":"r2"}`), row(2, "null"))
+	r.twgd(0, "run --once", "1 record rejected")
+	r.twgd(3, "audit --values --strict", "sink SINK has rejected 1 record")
+	printed := r.twgd(0, "quarantine cat", "set decode.value.unwrap: connect")
+
+	r.value["unwrap"] = "connect"
+	r.follow(printed, "apply")
+	r.have("orders", "name", "r1")
+	r.twgd(0, "audit --values --strict")
 }
 
 func TestASnapshotRemovesOnlyClearlyOlderRowsOfOtherPartitions_Long(t *testing.T) {

@@ -53,7 +53,7 @@ func (d *draft) surveyPrefix(ctx context.Context) error {
 		first = slices.IndexFunc(samples, (*draft).mayBeTable)
 	}
 	if first < 0 {
-		return fmt.Errorf("--from: no topic that begins with %s has Debezium's change events. Start the connector first, or name a single topic", p.text)
+		return fmt.Errorf("--from: no topic that begins with %s has Debezium's change events. Start the connector first, or name a single topic. If ExtractNewRecordState flattens the events, remove that transform, or write the configuration by hand", p.text)
 	}
 	model := samples[first]
 	d.key, d.value, d.contentIDs, d.unwrap = model.key, model.value, model.contentIDs, debezium

@@ -44,7 +44,7 @@ func (d *decoder) row(ctx context.Context, topic string, r *record.Record) ([]fi
 	}
 	if u := d.config.Unwrap; u.Replica { // which applies the change instead of storing it
 		if !u.Debezium && !u.Snapshots && !c.Deleted {
-			c.origin = flattenedOrigin(fields, c.Key, u)
+			c.origin = flattenedOrigin(fields, c.Key, r.Headers, u)
 		}
 		return fields, c, err
 	}

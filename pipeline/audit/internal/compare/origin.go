@@ -1,9 +1,11 @@
 package compare
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/stream-arrow/twgd/internal/datum"
+	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/schema"
 )
@@ -28,6 +30,8 @@ type Origin struct {
 	Table  string // tells the source's tables apart; empty if the record is no such event
 	Stage  Stage
 	Closes bool // it is the last record of the snapshot of all tables
+	// Flattened means that the record has the fields which ExtractNewRecordState adds. That transform drops truncates.
+	Flattened bool
 }
 
 // UnnamedTable is the Table of an event that does not name one.
@@ -44,10 +48,13 @@ func originOf(op string, source func(name string) datum.Value) Origin {
 	return o
 }
 
+// isDebeziumHeader reports whether a header is one of those that Debezium 3 gives every record.
+func isDebeziumHeader(h record.Header) bool { return strings.HasPrefix(h.Key, "__debezium.") }
+
 // flattenedOrigin returns the Origin of a row from the fields that ExtractNewRecordState adds on request. key is its decoded key.
-func flattenedOrigin(fields []field, key datum.Value, u schema.Unwrapping) Origin {
+func flattenedOrigin(fields []field, key datum.Value, headers []record.Header, u schema.Unwrapping) Origin {
 	added := map[string]datum.Value{} // by their names in the event
-	suspected := u.Connect || u.Flattened || u.ReplacesOnSnapshot
+	suspected := u.Connect || u.Flattened || u.ReplacesOnSnapshot || slices.ContainsFunc(headers, isDebeziumHeader)
 	for i := range fields {
 		f := &fields[i]
 		if f.Name == column.RecordType {
@@ -60,9 +67,10 @@ func flattenedOrigin(fields []field, key datum.Value, u schema.Unwrapping) Origi
 	_, hasMark := added["snapshot"]
 	_, hasDeleted := added["deleted"]
 	switch {
-	case hasOperation && hasMark:
+	case hasOperation && (hasMark || op.Text != "r"): // only a read can be part of a snapshot
 		o := originOf(op.Text, func(name string) datum.Value { return added[name] })
 		o.Table += key.Member("__dbz__physicalTableIdentifier").Text // by which a router keeps merged tables apart
+		o.Flattened = true
 		return o
 	case suspected || hasOperation || hasMark || hasDeleted:
 		return Origin{Table: UnnamedTable, Stage: Unmarked}
