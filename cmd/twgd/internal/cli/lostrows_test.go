@@ -65,7 +65,9 @@ func TestRowsAreNotMaskedTwiceIfARollbackMayHaveUndoneOnlyALaterRebuild_Slow(t *
 		l.says(exit.Done, "apply --yes")
 		l.query = maskedEmail
 		l.says(exit.Done, "apply --yes")
+		saved := len(l.records)
 		l.expire()
+		losesRows := l.firstInRaw() > saved // expire adds records, and on a slow machine raw deletes some of them too
 		rollBack()
 
 		l.says(exit.Audit, "apply --yes", "cannot be masked again")
@@ -75,6 +77,10 @@ func TestRowsAreNotMaskedTwiceIfARollbackMayHaveUndoneOnlyALaterRebuild_Slow(t *
 		}
 		l.says(exit.Audit, "audit", "--kind unmasked")
 		l.says(exit.Done, "raw accept-gaps --kind unmasked")
+		if losesRows {
+			l.says(exit.Audit, "audit --values", "old_rows_missing")
+			l.says(exit.Done, "raw accept-gaps --kind old_rows_missing")
+		}
 		l.says(exit.Done, "plan --check")
 	})
 }
