@@ -200,10 +200,16 @@ func TestRejectedDeletesThatAnApplyHasWrittenPassAStrictAudit_Long(t *testing.T)
 	r.twgd(3, "audit --values --strict", "sink SINK has rejected 1 record")
 	printed := r.twgd(0, "quarantine cat", "set decode.value.unwrap: connect")
 
+	harness.Exec(t, r.dsn, "CREATE TABLE backup AS SELECT * FROM orders WHERE name = 'r2'")
 	r.value["unwrap"] = "connect"
 	r.follow(printed, "apply")
 	r.have("orders", "name", "r1")
 	r.twgd(0, "audit --values --strict")
+
+	harness.Exec(t, r.dsn, "INSERT INTO orders SELECT * FROM backup")
+	if printed := r.twgd(3, "audit --values"); !strings.Contains(printed, "sink postgres") {
+		t.Errorf("a backup has undone the delete, but the audit says:\n%s", printed)
+	}
 }
 
 func TestASnapshotRemovesOnlyClearlyOlderRowsOfOtherPartitions_Long(t *testing.T) {
