@@ -2,7 +2,6 @@ package raw
 
 import (
 	"encoding/binary"
-	"os"
 	"sort"
 )
 
@@ -42,7 +41,7 @@ func (x *logIndex) entry(place int32) (e indexEntry) {
 // width and start with the place, so that a reader can find a row without reading the others. Only
 // the process that wrote the file reads it.
 type spilledIndex struct {
-	body            *keptBody // the rows of blocks, and then those of reaches; nil before they are written
+	body            keptBody // the rows of blocks, and then those of reaches; zero before they are written
 	blocks, reaches rowTable
 }
 
@@ -100,13 +99,13 @@ func (t *rowTable) count(place int32) {
 }
 
 // entry is logIndex.entry. It reports false if the file does not have the index.
-func (s spilledIndex) entry(file *os.File, place int32) (e indexEntry, ok bool) {
+func (s spilledIndex) entry(place int32) (e indexEntry, ok bool) {
 	if !s.body.valid() {
 		return e, false
 	}
 	le := binary.LittleEndian
 	var buffer [searchBytes]byte
-	row, ok := s.search(file, s.blocks, place, buffer[:])
+	row, ok := s.search(s.blocks, place, buffer[:])
 	if !ok {
 		return e, false
 	}
@@ -115,7 +114,7 @@ func (s spilledIndex) entry(file *os.File, place int32) (e indexEntry, ok bool) 
 		e.block = logBlock{place: place, term: int32(le.Uint32(row[4:])), first: int64(le.Uint64(row[8:])), next: int64(le.Uint64(row[16:])),
 			written: int64(le.Uint64(row[24:])), at: le.Uint32(row[32:]), size: le.Uint32(row[36:])}
 	}
-	row, ok = s.search(file, s.reaches, place, buffer[:])
+	row, ok = s.search(s.reaches, place, buffer[:])
 	if row != nil {
 		e.hasReach = true
 		e.reach = reach{place: place, term: int32(le.Uint32(row[4:])), next: int64(le.Uint64(row[8:]))}
@@ -125,7 +124,7 @@ func (s spilledIndex) entry(file *os.File, place int32) (e indexEntry, ok bool) 
 
 // search reads the row of a place into buffer and returns it, or nil if the table has none. It reports
 // false if the file does not have the index.
-func (s spilledIndex) search(file *os.File, t rowTable, place int32, buffer []byte) (row []byte, ok bool) {
+func (s spilledIndex) search(t rowTable, place int32, buffer []byte) (row []byte, ok bool) {
 	// Places are distinct, so the distances to the first and last one limit where the row can be. If the
 	// table has every place between them, one row remains.
 	low := max(0, int(t.rows)-1-(int(t.last)-int(place)))
@@ -135,7 +134,7 @@ func (s spilledIndex) search(file *os.File, t rowTable, place int32, buffer []by
 	for low < high {
 		n := min(high-low, len(buffer)/width)
 		from := (low + high - n) / 2
-		if !s.body.readAt(file, buffer[:n*width], int64(t.at)+int64(from*width)) {
+		if !s.body.readAt(buffer[:n*width], int64(t.at)+int64(from*width)) {
 			return nil, false
 		}
 		i := sort.Search(n, func(i int) bool { return placeOf(i) >= place })

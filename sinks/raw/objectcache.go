@@ -4,13 +4,11 @@ import (
 	"container/list"
 	"context"
 	"errors"
-	"os"
+	"maps"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/format/avrofile"
-	"github.com/stream-arrow/twgd/internal/process/scratch"
 )
 
 // objectCache keeps objects of logs. An object has the commits of all partitions of a node, and a lane
@@ -20,23 +18,17 @@ import (
 // Pages of bodies are kept in a file without a name, where the newest overwrite the oldest. The index of an
 // object has a row for each partition of the log. It starts in memory, and moves to the file when memory
 // runs out, or when the process writes an object indexAge later. From then on the object takes objectMemory bytes,
-// whatever the number of partitions.
+// whatever the number of partitions. In the second case, a small object is also shelved, which leaves about ten bytes.
 type objectCache struct {
-	dir         string
-	limit       int64 // bytes in the file
+	ring
 	memoryLimit int64 // bytes of objects and indexes in memory
 
 	mu          sync.Mutex
 	kept        map[objectKey]*cachedObject
-	order       list.List // of the objects that have been read, most recently used first
-	indexed     list.List // of those whose index is in memory, the oldest first
-	indexMemory int64     // bytes of these indexes
-
-	file   *os.File // nil before the first body, and if it cannot be made
-	failed bool
-	full   bool        // the last write to the file has failed
-	at     int64       // where the next body goes
-	bodies []*keptBody // in the file, the oldest first
+	order       list.List            // of the objects that have been read, most recently used first
+	indexed     list.List            // of those whose index is in memory, the oldest first
+	indexMemory int64                // bytes of these indexes
+	shelves     map[objectKey]*shelf // by the key of their first object
 
 	loading  map[pageKey]chan struct{} // each is closed when its request has ended
 	fetching chan struct{}             // limits those requests
@@ -72,44 +64,45 @@ func (o *cachedObject) bodySize() int64 { return o.size - o.header.Size }
 // pageCount returns the number of pages of the body.
 func (o *cachedObject) pageCount() int { return int((o.bodySize() + maxCached - 1) / maxCached) }
 
-// keptBody is a part of the file: a page of an object's body, or its index.
-type keptBody struct {
-	at, size    int64
-	overwritten atomic.Bool // set before the bytes change
+// hasBody reports whether all pages are kept. The caller holds the cache's mutex.
+func (o *cachedObject) hasBody() bool {
+	for index := range int64(o.pageCount()) {
+		if !o.page(index).valid() {
+			return false
+		}
+	}
+	return true
 }
-
-// valid reports whether the file still has the bytes. b may be nil.
-func (b *keptBody) valid() bool { return b != nil && !b.overwritten.Load() }
 
 // keptPages is what the cache knows about an object's body.
 type keptPages struct {
-	pages       []*keptBody // empty, or with an element for each page, which is nil if that was never kept
-	wanted      bool        // a block that was not kept has been asked for
-	firstWanted int64       // the position of the first such block
+	pages       []keptBody // empty, or with an element for each page, which is zero if that was never kept
+	wanted      bool       // a block that was not kept has been asked for
+	firstWanted int64      // the position of the first such block
 }
 
-// page returns nil if the page is not kept.
-func (k *keptPages) page(index int64) *keptBody {
-	if index >= int64(len(k.pages)) || !k.pages[index].valid() {
-		return nil
+// page returns a body that is not valid if the page is not kept.
+func (k *keptPages) page(index int64) keptBody {
+	if index >= int64(len(k.pages)) {
+		return keptBody{}
 	}
 	return k.pages[index]
 }
 
 const (
 	maxHeaders   = 64 << 20 // bytes of memory
-	objectMemory = 200      // bytes that an object counts for, without its index
+	objectMemory = 400      // bytes that an object counts for, without its index
 	maxBodies    = 1 << 30  // bytes in the file, as much as waits to be folded
 	maxCached    = 1 << 20  // the size of a page; only an object of one page is kept before its blocks are read
 )
 
 // indexAge is how long a writing process keeps an index in memory. Lanes that keep up need none, and each has a row
 // for every partition that the log has ever had, including those of deleted topics.
-const indexAge = time.Minute
+const indexAge = 10 * time.Second
 
 func newObjectCache(dir string) *objectCache {
-	return &objectCache{dir: dir, limit: maxBodies, memoryLimit: maxHeaders, kept: map[objectKey]*cachedObject{},
-		loading: map[pageKey]chan struct{}{}, fetching: make(chan struct{}, pagesAtOnce)}
+	return &objectCache{ring: ring{dir: dir, limit: maxBodies}, memoryLimit: maxHeaders, kept: map[objectKey]*cachedObject{},
+		shelves: map[objectKey]*shelf{}, loading: map[pageKey]chan struct{}{}, fetching: make(chan struct{}, pagesAtOnce)}
 }
 
 // readObject reads an object from the store.
@@ -118,6 +111,9 @@ type readObject func(context.Context) (*logObject, error)
 // get returns an object, with read if it is not kept. Callers that ask for the same object share one
 // reading. The index is nil if it has left memory, but never if this call has read the object.
 func (c *objectCache) get(ctx context.Context, key objectKey, read readObject) (*cachedObject, *logIndex, error) {
+	if o := c.fromShelf(key); o != nil {
+		return o, nil, nil
+	}
 	for {
 		c.mu.Lock()
 		o := c.kept[key]
@@ -167,9 +163,9 @@ func (c *objectCache) locate(ctx context.Context, key objectKey, place int32, re
 			return o, index.entry(place), nil
 		}
 		c.mu.Lock()
-		file, spilled := c.file, o.spilled
+		spilled := o.spilled
 		c.mu.Unlock()
-		if entry, ok := spilled.entry(file, place); ok {
+		if entry, ok := spilled.entry(place); ok {
 			return o, entry, nil
 		}
 		c.mu.Lock()
@@ -190,7 +186,7 @@ func (c *objectCache) put(key objectKey, parsed *logObject) {
 	c.spillOld()
 }
 
-// spillOld moves the indexes that are older than indexAge to the file, if that is usable. The caller holds mu.
+// spillOld moves the objects that are older than indexAge to the file, if that is usable. The caller holds mu.
 func (c *objectCache) spillOld() {
 	for c.indexed.Len() > 0 && c.file != nil && !c.full {
 		oldest := c.indexed.Front().Value.(*cachedObject)
@@ -198,7 +194,20 @@ func (c *objectCache) spillOld() {
 			return
 		}
 		c.spill(oldest)
+		c.shelve(oldest)
 	}
+}
+
+// expire removes the objects that were added before a time, and the shelves that the file no longer has.
+func (c *objectCache) expire(before time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, o := range c.kept {
+		if o.inOrder != nil && o.added.Before(before) {
+			c.remove(o)
+		}
+	}
+	maps.DeleteFunc(c.shelves, func(_ objectKey, s *shelf) bool { return s.added.Before(before) || !c.has(s.oldest) })
 }
 
 // add completes an entry with the object that was read, and makes room for it. The caller holds mu.
@@ -233,7 +242,7 @@ func (c *objectCache) shrink() {
 func (c *objectCache) spill(o *cachedObject) {
 	rows, spilled := encodeIndex(o.index)
 	spilled.body = c.store(rows)
-	if spilled.body == nil {
+	if !spilled.body.valid() {
 		c.remove(o)
 		return
 	}
@@ -255,6 +264,7 @@ func (c *objectCache) releaseIndex(o *cachedObject) {
 // remove takes an object out of the cache, unless that has happened already. Readers that still have it
 // can go on. The caller holds mu.
 func (c *objectCache) remove(o *cachedObject) {
+	c.unshelve(o.key)
 	if o.inOrder == nil {
 		return
 	}
@@ -269,50 +279,9 @@ func (c *objectCache) remove(o *cachedObject) {
 func (c *objectCache) storePage(page pageKey, body []byte) {
 	o := page.object
 	if o.pages == nil {
-		o.pages = make([]*keptBody, o.pageCount())
+		o.pages = make([]keptBody, o.pageCount())
 	}
 	o.pages[page.index] = c.store(body)
-}
-
-// store writes bytes over the oldest ones in the file. It returns nil if that fails. The caller holds mu.
-func (c *objectCache) store(body []byte) *keptBody {
-	if c.file == nil && !c.failed {
-		f, err := scratch.File(c.dir)
-		c.file, c.failed = f, err != nil
-	}
-	if c.file == nil {
-		return nil
-	}
-	// The oldest bodies lie behind c.at, in order, and newer ones in front of it.
-	size := int64(len(body))
-	if c.at+size > c.limit {
-		c.drop(func(b *keptBody) bool { return b.at >= c.at })
-		c.at = 0
-	}
-	c.drop(func(b *keptBody) bool { return b.at >= c.at && b.at < c.at+size })
-	_, err := c.file.WriteAt(body, c.at)
-	c.full = err != nil
-	if c.full {
-		return nil
-	}
-	kept := &keptBody{at: c.at, size: size}
-	c.bodies = append(c.bodies, kept)
-	c.at += size
-	return kept
-}
-
-// drop removes the oldest bodies as long as which says so.
-func (c *objectCache) drop(which func(*keptBody) bool) {
-	for len(c.bodies) > 0 && which(c.bodies[0]) {
-		c.bodies[0].overwritten.Store(true)
-		c.bodies = c.bodies[1:]
-	}
-}
-
-// readAt fills a buffer from a position in the kept bytes. It reports false if they are not kept any more.
-func (b *keptBody) readAt(file *os.File, into []byte, at int64) bool {
-	_, err := file.ReadAt(into, b.at+at)
-	return err == nil && b.valid()
 }
 
 // read returns bytes of an object's body, or nil if their pages are not kept.
@@ -320,16 +289,16 @@ func (c *objectCache) read(o *cachedObject, at, size int64) (b []byte) {
 	for end := at + size; at < end; {
 		index, within := at/maxCached, at%maxCached
 		c.mu.Lock()
-		file, kept := c.file, o.page(index)
+		kept := o.page(index)
 		c.mu.Unlock()
-		if kept == nil || within >= kept.size {
+		if !kept.valid() || within >= kept.size {
 			return nil
 		}
 		if b == nil {
 			b = make([]byte, 0, size)
 		}
 		n := min(end-at, kept.size-within)
-		if !kept.readAt(file, b[len(b):len(b)+int(n)], within) {
+		if !kept.readAt(b[len(b):len(b)+int(n)], within) {
 			return nil
 		}
 		b, at = b[:len(b)+int(n)], at+n
@@ -342,6 +311,7 @@ func (c *objectCache) forget(o *cachedObject) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	o.keptPages = keptPages{}
+	c.unshelve(o.key)
 }
 
 // whole reports whether objects with these numbers are kept with their indexes and bodies.
@@ -349,14 +319,12 @@ func (c *objectCache) whole(log string, numbers []int64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, n := range numbers {
-		o := c.kept[objectKey{log, n}]
-		if o == nil || o.index == nil && !o.spilled.body.valid() {
-			return false
+		if description, _ := c.shelved(objectKey{log, n}); description.valid() {
+			continue
 		}
-		for index := range int64(o.pageCount()) {
-			if o.page(index) == nil {
-				return false
-			}
+		o := c.kept[objectKey{log, n}]
+		if o == nil || o.index == nil && !o.spilled.body.valid() || !o.hasBody() {
+			return false
 		}
 	}
 	return true

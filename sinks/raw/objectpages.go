@@ -47,7 +47,7 @@ func (c *objectCache) isShared(o *cachedObject, at int64) bool {
 func (c *objectCache) loadPage(ctx context.Context, page pageKey, fetch fetchRange) error {
 	c.mu.Lock()
 	done, loading := c.loading[page]
-	kept := page.object.page(page.index) != nil
+	kept := page.object.page(page.index).valid()
 	if !loading && !kept {
 		done = make(chan struct{})
 		c.loading[page] = done

@@ -103,6 +103,7 @@ func (s *Store) foldLogs(ctx context.Context, m *logs, now time.Time, early bool
 }
 
 func (s *Store) cleanLogs(ctx context.Context, m *logs, now time.Time, list logLister) error {
+	m.reader.cache.expire(time.Now().Add(-2 * s.opt.Fold)) // segments have had their records for a period
 	deleted, err := m.clean(ctx, now, s.opt.Fold, list)
 	if err == nil {
 		m.cleaned = now
