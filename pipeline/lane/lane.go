@@ -94,6 +94,7 @@ type Lane struct {
 	// Only the goroutine of Run uses the remaining fields.
 
 	units      map[unitKey]*unit
+	unitsSwept time.Time      // see dropIdleUnits
 	filling    map[*unit]bool // units with an open load
 	ready      []*unit        // units with closed loads, in the order in which they are committed
 	closed     int            // closed loads of all units
@@ -283,6 +284,7 @@ func (l *Lane) startDueWork(ctx context.Context, now time.Time) {
 	} else {
 		l.learnCoverage(ctx, now)
 	}
+	l.dropIdleUnits(now)
 	l.gather(ctx, now)
 	l.closeDue(ctx, now)
 	l.commitReady(ctx, now)

@@ -1,6 +1,7 @@
 package lane
 
 import (
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -50,6 +51,21 @@ func (l *Lane) unitOf(e *entry) *unit {
 		l.units[key] = u
 	}
 	return u
+}
+
+// unitLife is how long a sound unit without loads is kept after its last commit has begun.
+const unitLife = time.Minute
+
+// dropIdleUnits frees the units that have neither loads nor a fault to remember, such as those of deleted topics.
+func (l *Lane) dropIdleUnits(now time.Time) {
+	if now.Sub(l.unitsSwept) < unitLife {
+		return
+	}
+	l.unitsSwept = now
+	maps.DeleteFunc(l.units, func(_ unitKey, u *unit) bool {
+		empty := u.open == nil && len(u.closed) == 0 && !l.committing[u]
+		return empty && u.failures == 0 && u.timeouts == 0 && now.Sub(u.commitBegan) >= unitLife
+	})
 }
 
 // hasFailed reports whether the unit keeps a load whose commit has failed.
