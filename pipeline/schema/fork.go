@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -97,6 +98,26 @@ func (t *topic) invalidate() {
 	}
 }
 
+const (
+	// fewSchemas is how many schemas a topic keeps, however old they are.
+	fewSchemas = 64
+	// schemaLife is the least time for which any further one is kept after its last use.
+	schemaLife = 5 * time.Minute
+)
+
+// dropOldSchemas frees the schemas of a registry that a topic's records no longer name. If one does again, Prepare reads
+// the schema's copy in raw.
+func (d *BatchDecoder) dropOldSchemas(t *topic) {
+	if d.Registry == "" || len(t.programs) <= fewSchemas || time.Since(t.swept) < schemaLife {
+		return
+	}
+	t.swept = time.Now()
+	maps.DeleteFunc(t.programs, func(ref Ref, p *columnProgram) bool {
+		used := p.used.Swap(false)
+		return !used && d.lacks.refs[ref] == 0
+	})
+}
+
 // compiledPrograms are those of one decoder for one generation of a topic.
 type compiledPrograms struct {
 	generation int
@@ -136,6 +157,9 @@ func (d *BatchDecoder) program(t *topic, ref Ref) codec.Program {
 	from := t.programs[ref]
 	if from == nil || from.stale {
 		return nil
+	}
+	if !from.used.Load() { // forks would otherwise compete for its cache line
+		from.used.Store(true)
 	}
 	compiled := d.compiledFor(t)
 	if p := compiled.Get(ref); p != nil {

@@ -3,6 +3,7 @@ package schema
 import (
 	"context"
 	"errors"
+	"hash/maphash"
 	"log/slog"
 	"math/rand/v2"
 	"sync"
@@ -16,8 +17,9 @@ import (
 type Keeper struct {
 	kept   *Kept
 	log    *slog.Logger
-	last   subjectRef // of the last record, since most have the same
-	noted  map[subjectRef]bool
+	last   subjectRef      // of the last record, since most have the same
+	noted  map[uint64]bool // hashes of subjectRefs; those of old schemas and deleted topics stay
+	seed   maphash.Seed
 	wanted chan subjectRef
 	key    record.Record // scratch space
 	keys   bool          // it looks at keys instead of values
@@ -27,7 +29,7 @@ type Keeper struct {
 
 // NewKeeper returns a keeper that writes to the bucket of kept.
 func NewKeeper(kept *Kept, log *slog.Logger) *Keeper {
-	return &Keeper{kept: kept, log: log, noted: map[subjectRef]bool{}, wanted: make(chan subjectRef, 64)}
+	return &Keeper{kept: kept, log: log, noted: map[uint64]bool{}, seed: maphash.MakeSeed(), wanted: make(chan subjectRef, 64)}
 }
 
 // Note looks at which schemas the records of a batch name. Only one goroutine may call it. A nil
@@ -54,7 +56,8 @@ func (k *Keeper) Note(b *record.Batch) {
 }
 
 func (k *Keeper) note(ref subjectRef) {
-	if !k.noted[ref] {
+	hash := maphash.Comparable(k.seed, ref)
+	if !k.noted[hash] {
 		select {
 		case k.wanted <- ref:
 		default:
@@ -63,7 +66,7 @@ func (k *Keeper) note(ref subjectRef) {
 		if len(k.noted) >= mostPrograms {
 			clear(k.noted)
 		}
-		k.noted[ref] = true
+		k.noted[hash] = true
 	}
 	k.last = ref
 }

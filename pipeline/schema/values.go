@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
@@ -106,6 +107,7 @@ type topic struct {
 	shape    *column.Shape // nil until it is known
 	programs map[Ref]*columnProgram
 	messages map[Ref]*messageTypes // the Protobuf schemas; programs has their types
+	swept    time.Time             // see dropOldSchemas
 	full     bool                  // no more columns are inferred
 	hasJSON  bool                  // one of the schemas is JSON
 	warned   []string
@@ -125,7 +127,8 @@ type topic struct {
 
 type columnProgram struct {
 	schema Schema
-	stale  bool // it was for fewer columns
+	stale  bool        // it was for fewer columns
+	used   atomic.Bool // since the topic's last sweep
 
 	schemaless bool     // as in Unwrapping.schemaless
 	absent     []string // the columns that the schema lacks, if they keep their values; see Values.keepsAbsent
@@ -241,6 +244,7 @@ func (d *BatchDecoder) prepareValues(ctx context.Context) error {
 		t.shape, t.width = shape, widthOf(shape.Fields)
 	}
 	d.limitDenials()
+	d.dropOldSchemas(t)
 	var late error
 	subject := subjectOf(d.lacks.topic.Topic, d.keys)
 	unknown, begin := 0, time.Now()
