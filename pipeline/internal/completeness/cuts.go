@@ -44,6 +44,8 @@ type reading struct {
 	held map[string]string // see complete.Position.Held
 	// rawSince is the time after which raw's ends must have been read.
 	rawSince time.Time
+	// needs has the last result of cutter.needs for the first partition of each table, which the tables of other sinks share.
+	needs map[record.Partition]map[record.Partition]record.Span
 }
 
 // endOfRaw stands for the end of a chain for which the source has none.
@@ -62,7 +64,8 @@ func (c *cutter) read(ctx context.Context) (reading, error) {
 	if fault != nil {
 		position, fault = complete.Position{}, fmt.Errorf("the position of the source cannot be read: %w", fault)
 	}
-	r := reading{ends: map[record.Partition]int64{}, held: position.Held, rawSince: time.Now()}
+	r := reading{ends: map[record.Partition]int64{}, held: position.Held, rawSince: time.Now(),
+		needs: map[record.Partition]map[record.Partition]record.Span{}}
 	listed := position.Listed || !position.Time.IsZero()
 	listing := ctx
 	if position.Ends != nil || !listed { // the listing only adds the chains of deleted topics
@@ -192,5 +195,12 @@ func (c *cutter) needs(ctx context.Context, r *reading, partitions []record.Part
 		}
 		needs[p] = span
 	}
+	if len(partitions) == 0 {
+		return needs, nil
+	}
+	if same := r.needs[partitions[0]]; maps.Equal(same, needs) {
+		return same, nil
+	}
+	r.needs[partitions[0]] = needs
 	return needs, nil
 }
