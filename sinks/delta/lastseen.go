@@ -79,14 +79,14 @@ func (s *lastSeen) clear() {
 }
 
 // packIfIdle packs the description unless it was used within some time.
-func (s *lastSeen) packIfIdle(after time.Duration) {
+func (s *lastSeen) packIfIdle(after time.Duration, dictionary *packed.Dictionary) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	d := s.description
 	if d == nil || time.Since(s.used) < after {
 		return
 	}
-	actions, err := packed.Of(&txlog.Action{Protocol: d.Protocol, Metadata: d.Metadata})
+	actions, err := packed.Of(&txlog.Action{Protocol: d.Protocol, Metadata: d.Metadata}, dictionary)
 	if err != nil {
 		return // it stays as it is
 	}

@@ -138,7 +138,8 @@ func (t *table) park(inMemory bool) {
 	}
 	if inMemory {
 		t.log.Pack()
-		t.known.packIfIdle(lakehouse.IdleAfter(t.sink.config.RollAge()) / 2) // maintenance may have used it after the last commit
+		unused := lakehouse.IdleAfter(t.sink.config.RollAge()) / 2 // maintenance may have used it after the last commit
+		t.known.packIfIdle(unused, &t.sink.shared.Packing)
 	} else if err := t.log.Park(t.sink.deps.SpoolDir); err != nil {
 		t.sink.shared.Upkeep.Warn(t, "cannot move a Delta table's file list to disk; it stays in memory", err)
 		return

@@ -105,7 +105,7 @@ func (t *table) see(m *catalog.Metadata) *view {
 // pack replaces the view with its packed form. A version that cannot be packed stays as it is.
 func (s *lastSeen) pack() {
 	m := s.view.meta
-	meta, err := packed.Of(m)
+	meta, err := packed.Of(m, &s.view.sink.shared.Packing)
 	if err != nil {
 		return
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/internal/keyed"
 	"github.com/stream-arrow/twgd/sinks/internal/mapping"
+	"github.com/stream-arrow/twgd/sinks/internal/packed"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 	"github.com/stream-arrow/twgd/sinks/internal/upsert"
 )
@@ -27,7 +28,8 @@ type Shared struct {
 	Keeper  *upsert.Keeper // nil unless the sink keeps one row per key
 	Upkeep  *tablesink.Upkeep
 	Indexes tablesink.IndexCache
-	Commits *committer.Group // nil unless the sink belongs to a running stream
+	Packing packed.Dictionary // for the metadata of idle tables
+	Commits *committer.Group  // nil unless the sink belongs to a running stream
 	// Times follows through what time the tables are complete. It is nil unless the sink belongs to a running stream.
 	Times complete.Watcher
 	// Twin returns another sink with the same options and connections. Only its Shared is closed. The sink sets it.
