@@ -2,6 +2,7 @@ package pipeline_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -183,6 +184,35 @@ func TestPartitionThatNoNodeReads_Slow(t *testing.T) {
 		s.forgets(bills, 9)
 		if left, err := s.bucket.List(s.Context(), "s/logs/dead", "", 0); err != nil || len(left) > 0 {
 			s.Errorf("the log of the process that has ended: %v, %v", left, err)
+		}
+	})
+}
+
+// The stream restarts with a new sink, or after an outage of its sink, and one of its topics has been deleted.
+func TestAStandaloneNodeSoonFillsThePartitionsOfItsEarlierProcess(t *testing.T) {
+	onSites(t, "bucket", func(s *site) {
+		s.leave(bills)
+		s.start("dead")
+		time.Sleep(20 * time.Second)
+		if rows := s.table.Rows(bills); len(rows) != 9 {
+			s.Errorf("the sink has %d rows", len(rows))
+		}
+	})
+}
+
+func TestTheBacklogOfADeletedTopicIsSoonWritten(t *testing.T) {
+	onSites(t, "bucket", func(s *site) {
+		a := s.start("a")
+		epoch, _, err := a.Assign(s.Context(), orders, 0)
+		s.must(err)
+		s.table.Fault(func(context.Context, string) error { return errors.New("unreachable") })
+		a.Poll(orders, epoch, 0, 10)
+		time.Sleep(2 * time.Minute) // the lane leaves the records in raw after its deadline
+		<-a.Revoke(false, orders)
+		s.table.Fault(nil)
+		time.Sleep(time.Minute)
+		if rows := s.table.Rows(orders); len(rows) != 9 {
+			s.Errorf("the sink has %d rows", len(rows))
 		}
 	})
 }

@@ -29,7 +29,8 @@ func (s *Stream) slot(ctx context.Context, o *openStream, exclusive bool) (int32
 
 // openAdoption creates the watcher of partition owners, and returns where the intake stores records.
 func (s *Stream) openAdoption(o *openStream, exclusive bool) sinks.Raw {
-	o.owners = adoption.New(adoption.Options{Node: s.opt.Node, Peers: s.opt.Peers, Raw: o.raw, Lanes: o.lanes, Ingest: s.opt.Ingest, PerNode: s.cfg.perNode(), Log: s.log})
+	o.owners = adoption.New(adoption.Options{Node: s.opt.Node, Peers: s.opt.Peers, Raw: o.raw, Lanes: o.lanes, Ingest: s.opt.Ingest, Once: s.opt.Once,
+		PerNode: s.cfg.perNode(), Log: s.log})
 	if s.cfg.perNode() && !exclusive && o.relay == nil {
 		return o.owners.Keeper()
 	}

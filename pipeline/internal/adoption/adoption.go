@@ -1,8 +1,8 @@
 // Package adoption gives every partition in a shared raw store a running owner. Only the owner reserves
 // files, feeds write-only sinks, and erases, compacts and expires records.
 //
-// A Watcher adopts the partitions of nodes that the cluster counts as gone and, without a verdict, of
-// those that miss their heartbeats. Either may be wrong. That is safe because the takeover fences the
+// A Watcher adopts the partitions of its own node's earlier processes, of nodes that the cluster counts as gone and,
+// without a verdict, of those that miss their heartbeats. Each may be wrong. That is safe because the takeover fences the
 // previous owner in raw, and unnoticed by senders because a Keeper takes the partition back.
 package adoption
 
@@ -34,6 +34,7 @@ type Options struct {
 	Lanes []*lane.Lane
 
 	Ingest  bool // false on a node that only recovers, which watches but does not adopt
+	Once    bool // the process stops when it has caught up, and other runs with its node's id may overlap with it
 	PerNode bool // each node has a partition of its own, which no source reassigns
 	Log     *slog.Logger
 }
@@ -81,13 +82,21 @@ func (w *Watcher) Run(ctx context.Context, intake Intake, moved func()) {
 	if adopter == nil {
 		return
 	}
-	r := &run{Watcher: w, intake: intake, moved: moved, adopter: adopter, judge: judge{node: w.opt.Node, perNode: w.opt.PerNode, of: w.opt.Peers.Of}}
-	heartbeat, again := time.NewTimer(raw.HeartbeatEvery), time.NewTimer(0)
+	daemon := w.opt.Ingest && !w.opt.Once
+	standalone := w.opt.Peers == nil
+	r := &run{Watcher: w, intake: intake, moved: moved, adopter: adopter,
+		judge: judge{node: w.opt.Node, perNode: w.opt.PerNode, standalone: standalone, of: w.opt.Peers.Of}}
+	heartbeat, again, unread := time.NewTimer(raw.HeartbeatEvery), time.NewTimer(0), time.NewTicker(quietFor)
 	defer heartbeat.Stop()
 	defer again.Stop()
-	if w.opt.Peers == nil {
+	defer unread.Stop()
+	if !daemon {
+		unread.Stop()
+	}
+	if standalone && !daemon {
 		again.Stop()
-	} else {
+	}
+	if !standalone {
 		var reporting sync.WaitGroup
 		running, stop := context.WithCancel(ctx)
 		defer reporting.Wait()
@@ -102,6 +111,9 @@ func (w *Watcher) Run(ctx context.Context, intake Intake, moved func()) {
 		case <-heartbeat.C:
 			r.report(ctx, r.round(ctx))
 			heartbeat.Reset(raw.HeartbeatEvery)
+			continue
+		case <-unread.C:
+			r.followSource(ctx)
 			continue
 		case <-changed:
 			changed, pause = w.opt.Peers.Changed(), firstPause
@@ -134,6 +146,8 @@ type run struct {
 	pulses map[raw.Holder]pulse      // of holders that must stay quiet
 	failed map[record.Partition]bool // partitions whose takeover ended with an error
 	fault  string                    // the last error that was logged
+
+	outdated map[record.Partition]bool // see followSource
 }
 
 type pulse struct {
@@ -160,6 +174,36 @@ func (r *run) round(ctx context.Context) (err error) {
 	holders, _ := r.opt.Raw.Holders()
 	r.noteUnattended(holders)
 	return err
+}
+
+// followSource corrects which partitions count as adopted, once that has been outdated at two calls in a row. A source gives up
+// the partitions of a deleted topic, whose backlog would otherwise wait for the next round, unseen by the status. It makes
+// no request while nothing is outdated.
+func (r *run) followSource(ctx context.Context) {
+	unread := r.opt.Raw.Owned()
+	for p := range r.intake.Assigned(ctx) {
+		delete(unread, p)
+	}
+	before, due := r.outdated, false
+	r.outdated = map[record.Partition]bool{}
+	for _, partitions := range []spans{unread, r.adopted} {
+		for p := range partitions {
+			_, isUnread := unread[p]
+			_, isAdopted := r.adopted[p]
+			if isUnread != isAdopted {
+				r.outdated[p] = true
+				due = due || before[p]
+			}
+		}
+	}
+	if !due {
+		return
+	}
+	err := r.opt.Raw.CheckOwned(ctx) // after a rebalance, another node has taken them
+	r.report(ctx, err)
+	if err == nil {
+		r.fill(ctx, r.opt.Raw.Owned())
+	}
 }
 
 // look acts on the verdicts, after a reading of the owner table that began at a time. changed is closed by

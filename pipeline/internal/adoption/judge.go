@@ -21,9 +21,10 @@ const (
 
 // judge decides which partitions to adopt. It has no clock and does no I/O.
 type judge struct {
-	node    string // this one
-	perNode bool   // see Options.PerNode
-	of      func(node string) liveness.Verdict
+	node       string // this one
+	perNode    bool   // see Options.PerNode
+	standalone bool   // there is no cluster, and therefore no verdict
+	of         func(node string) liveness.Verdict
 
 	first *look  // of this process
 	looks []look // ascending, one for each entry
@@ -144,8 +145,9 @@ func (j *judge) decide(h raw.Holder) decision {
 		return whenQuiet
 	}
 	// There is no verdict on an earlier process of this node, or on a node that left before this one started.
-	unlisted := h.Node == j.node || j.perNode && j.of(h.Node).State == liveness.Unknown
-	if unlisted && h.Entry <= j.first.entry && j.inCluster() {
+	earlier := h.Node == j.node && (j.standalone || j.inCluster())
+	left := j.perNode && j.of(h.Node).State == liveness.Unknown && j.inCluster()
+	if (earlier || left) && h.Entry <= j.first.entry {
 		return whenQuiet
 	}
 	return leave

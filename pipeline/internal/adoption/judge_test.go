@@ -49,6 +49,21 @@ func TestWhichPartitionsAreAdopted(t *testing.T) {
 	}
 }
 
+func TestAStandaloneNodeAdoptsOnlyFromItsEarlierProcesses(t *testing.T) {
+	j := judge{node: "me", perNode: true, standalone: true, of: func(string) liveness.Verdict { return liveness.Verdict{} }}
+	j.looked(time.Unix(0, 0), 2)
+	for holder, want := range map[raw.Holder]decision{
+		{Node: "me", Entry: 1}:             whenQuiet,
+		{Node: "me", Entry: 1, Ours: true}: leave,
+		{Node: "me", Entry: 3}:             leave, // it has claimed the partition since this process started
+		{Node: "other", Entry: 1}:          leave,
+	} {
+		if got := j.decide(holder); got != want {
+			t.Errorf("%+v: decision %d, want %d", holder, got, want)
+		}
+	}
+}
+
 func TestOwnerTableIsWatchedOnlyWhileAFormerOwnerIsGone(t *testing.T) {
 	var verdict liveness.Verdict
 	j := judge{node: "me", perNode: true, of: func(node string) liveness.Verdict {
