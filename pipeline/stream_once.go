@@ -54,7 +54,7 @@ type LoadProgress struct {
 // SinkProgress is one sink of a LoadProgress.
 type SinkProgress struct {
 	Name    string `json:"name"`
-	Pending int64  `json:"pending"` // offsets in raw that it lacks
+	Pending int64  `json:"pending"` // offsets in raw that it lacks; after a finished load, of partitions that were not read
 
 	// What this process has committed.
 	Rows     int64 `json:"rows"`
@@ -80,6 +80,12 @@ const (
 // and fails if the stream stops making progress. At Options.Until, it returns without Done.
 func (s *Stream) AwaitLoad(ctx context.Context, report func(LoadProgress)) (LoadProgress, error) {
 	p, err := s.awaitRecords(ctx, report)
+	if o, _ := s.state(); o != nil && p.Done {
+		unchecked := o.countLeftOut(ctx, &p)
+		if unchecked != nil {
+			s.log.Warn("not checked: whether the sinks have the topics that are no longer read", "error", unchecked)
+		}
+	}
 	if ctx.Err() == nil {
 		s.maintainAfter(ctx, &p, err != nil)
 	}
@@ -310,10 +316,10 @@ func (s *Stream) resumes(o *openStream, sink string) func(context.Context) (bool
 }
 
 // Clean reports whether this process has finished the load without a gap, a reject, a misfit, a merged row or an absent field,
-// and no table has an open finding.
+// no sink lacks records, and no table has an open finding.
 func (p *LoadProgress) Clean() bool {
 	return p.Done && p.Gaps == 0 && len(p.Findings) == 0 && (p.Files == nil || p.Files.Skipped == 0) &&
-		!slices.ContainsFunc(p.Sinks, func(k SinkProgress) bool { return k.Rejected+k.Misfits+k.Merged > 0 || k.Absent != "" })
+		!slices.ContainsFunc(p.Sinks, func(k SinkProgress) bool { return k.Pending+k.Rejected+k.Misfits+k.Merged > 0 || k.Absent != "" })
 }
 
 // CheckLoad returns an error if a finished load has left a stream or a sink with nothing of what was

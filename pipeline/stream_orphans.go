@@ -105,6 +105,42 @@ func (st *Status) Account(ctx context.Context, s *Stream, all []NodeStatus, sile
 	}
 }
 
+// countLeftOut adds to a finished load what its sinks lack of the partitions that it has not read, such as those of a
+// deleted topic. A load is too short to adopt them.
+func (o *openStream) countLeftOut(ctx context.Context, p *LoadProgress) error {
+	if o.relay != nil { // there are no records to fill from
+		return nil
+	}
+	for _, orphan := range o.owners.Orphans(func(h raw.Holder, _ bool) bool { return !h.Ours }) {
+		behind, err := o.owners.Backlog(ctx, []adoption.Orphan{orphan})
+		if err != nil {
+			return err
+		}
+		for i, l := range o.lanes {
+			lacking := behind[l.Name()]
+			if lacking > 0 && l.Ranges() == nil && !l.WriteOnly() { // raw's note may be older than the table
+				lacking, err = o.tableLacks(ctx, i, orphan.Partition)
+			}
+			if err != nil {
+				return err
+			}
+			p.Sinks[i].Pending += lacking
+		}
+	}
+	return nil
+}
+
+// tableLacks returns how many of raw's offsets of a partition are not in a sink.
+func (o *openStream) tableLacks(ctx context.Context, sink int, p record.Partition) (int64, error) {
+	head, err := o.raw.RecentHead(ctx, p)
+	if err != nil {
+		return 0, err
+	}
+	has, err := o.sinks[sink].Coverage(ctx, p)
+	span := record.Span{From: head.Genesis, To: head.Next}
+	return span.Len() - has.Within(span).Len(), err
+}
+
 // owned lists what raw has of the partitions that this node may change, whether it reads them or not.
 func (o *openStream) owned(ctx context.Context) map[record.Partition]record.Span {
 	if o.exclusive() {

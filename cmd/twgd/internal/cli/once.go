@@ -39,17 +39,25 @@ func runOnce(cmd *cobra.Command, cfg *nodeconfig.Config, o node.Options, strict 
 	if strict && slices.ContainsFunc(loads.Progress, func(p pipeline.LoadProgress) bool { return len(p.Findings) > 0 }) {
 		return exit.With(exit.Audit, errors.New("--strict: a table has an open finding; the new records are loaded"))
 	}
+	if strict && slices.ContainsFunc(loads.Progress, leftRecordsOut) {
+		return exit.With(exit.Audit, errors.New("--strict: a sink lacks records that raw has; the new records are loaded"))
+	}
 	if strict && slices.ContainsFunc(loads.Progress, func(p pipeline.LoadProgress) bool { return !p.Clean() }) {
 		return exit.With(exit.Audit, errors.New("--strict: this run has rejected, merged, skipped or misfitted some of its input, or a query names a field that never arrived; the rest is loaded"))
 	}
 	return nil
 }
 
+// leftRecordsOut reports whether a finished load has left a sink without records of partitions that it has not read.
+func leftRecordsOut(p pipeline.LoadProgress) bool {
+	return p.Done && slices.ContainsFunc(p.Sinks, func(k pipeline.SinkProgress) bool { return k.Pending > 0 })
+}
+
 // writeLoads writes the summary. failures has an error for each load that has not done its job.
 func writeLoads(to io.Writer, results []pipeline.LoadProgress, failures []error) error {
 	for i, p := range results {
 		text := fmt.Sprintf("%s: loaded %s", p.Stream, plural.Count(p.Records, "new record"))
-		if len(p.Sinks) > 0 && failures[i] == nil && !slices.ContainsFunc(p.Findings, isDamage) {
+		if len(p.Sinks) > 0 && failures[i] == nil && !leftRecordsOut(p) && !slices.ContainsFunc(p.Findings, isDamage) {
 			text += "; all sinks are up to date"
 			if p.Rejected > 0 {
 				text += fmt.Sprintf(", but have rejected %s so far (see `twgd quarantine cat`)", plural.Count(p.Rejected, "record"))
@@ -109,6 +117,10 @@ func loadDetails(p pipeline.LoadProgress) (lines []string) {
 		}
 		if lines = append(lines, line); k.Absent != "" {
 			lines = append(lines, "warning: "+k.Absent)
+		}
+		if p.Done && k.Pending > 0 {
+			lines = append(lines, fmt.Sprintf("warning: sink %s lacks up to %s of topics that are no longer read; `twgd apply --stream %s` loads them from raw",
+				k.Name, plural.Count(k.Pending, "record"), p.Stream))
 		}
 		if k.Merged > 0 {
 			lines = append(lines, "warning: sink "+k.Name+": "+merged.Describe(k.Merged))

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -32,6 +33,31 @@ func TestRunOnceLoadsKafkaAndExits_Slow(t *testing.T) {
 	if rows := report[0].Partitions[0].Sinks[0].Rows.Rows; rows != 4 {
 		t.Errorf("the lake has %d rows", rows)
 	}
+}
+
+func TestRunOnceSaysWhenASinkLacksADeletedTopic_Slow(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	file := l.config("a", "", "")
+	l.edited(file, "flush:", "shared: true, flush:") // as in a bucket, each partition has an owner
+	l.produce("a", "b", "c")
+	l.wants(exit.Done, nil, "run", "--once", "-c", file)
+
+	l.newTopic("bills", "", "d")
+	l.must(l.broker.DeleteTopic("orders"))
+	l.edited(file, "{orders: [0]}", "{bills: [0]}")
+	l.wants(exit.Done, []string{"loaded 1 new record; all sinks are up to date"}, "run", "--once", "--strict", "-c", file)
+
+	l.edited(file, "sinks: [", fmt.Sprintf(`sinks: [{name: late, delta: {to: "file://%s/late/{topic}"}}, `, l.dir))
+	const warning = "sink late lacks up to 3 records of topics that are no longer read"
+	out := l.wants(exit.Done, []string{warning}, "run", "--once", "-c", file)
+	if strings.Contains(out, "up to date") || strings.Contains(out, "sink lake lacks") {
+		t.Errorf("the run has printed:\n%s", out)
+	}
+	l.wants(exit.Audit, []string{warning}, "run", "--once", "--strict", "-c", file)
+	l.wants(exit.Done, nil, append(l.commandIn(out, "apply", file), "--yes")...)
+	l.wants(exit.Done, []string{"all sinks are up to date"}, "run", "--once", "--strict", "-c", file)
+	l.wants(exit.Done, []string{"8 rows compared"}, "audit", "--values", "-c", file)
 }
 
 func TestRunOnceFailsIfEveryRecordIsRejected_Slow(t *testing.T) {
