@@ -171,7 +171,8 @@ func (b *idleBed) work() {
 }
 
 func TestIdleNodesMakeFewStoreRequests_Long(t *testing.T) {
-	for _, c := range []struct{ nodes, limit int }{{3, 30}, {1, 20}} {
+	const findings = 4 // each of the two streams reads its log of findings twice a minute
+	for _, c := range []struct{ nodes, limit int }{{3, 30 + findings}, {1, 20 + findings}} {
 		t.Run(fmt.Sprint(c.nodes, " nodes"), func(t *testing.T) {
 			t.Parallel()
 			b := layIdle(t, c.nodes)
