@@ -80,14 +80,15 @@ const (
 // and fails if the stream stops making progress. At Options.Until, it returns without Done.
 func (s *Stream) AwaitLoad(ctx context.Context, report func(LoadProgress)) (LoadProgress, error) {
 	p, err := s.awaitRecords(ctx, report)
+	var unchecked error
 	if o, _ := s.state(); o != nil && p.Done {
-		unchecked := o.countLeftOut(ctx, &p)
-		if unchecked != nil {
-			s.log.Warn("not checked: whether the sinks have the topics that are no longer read", "error", unchecked)
-		}
+		unchecked = o.countLeftOut(ctx, &p)
 	}
 	if ctx.Err() == nil {
 		s.maintainAfter(ctx, &p, err != nil)
+	}
+	if unchecked != nil {
+		p.Done, err = false, unchecked
 	}
 	if s.Recount(&p); err == nil && !p.Done {
 		err = ctx.Err()

@@ -55,6 +55,16 @@ func TestRunOnceSaysWhenASinkLacksADeletedTopic_Slow(t *testing.T) {
 		t.Errorf("the run has printed:\n%s", out)
 	}
 	l.wants(exit.Audit, []string{warning}, "run", "--once", "--strict", "-c", file)
+
+	log := filepath.Join(l.dir, "late", "orders", "_delta_log")
+	l.must(os.MkdirAll(log, 0o755))
+	l.must(os.WriteFile(filepath.Join(log, "00000000000000000000.json"), []byte("not JSON"), 0o644))
+	unchecked := l.wants(exit.Failed, []string{"cannot check that the sinks have the records of orders/0", "sink late"}, "run", "--once", "-c", file)
+	if strings.Contains(unchecked, "up to date") {
+		t.Errorf("with an unreadable table, the run has printed:\n%s", unchecked)
+	}
+	l.must(os.RemoveAll(filepath.Dir(log)))
+
 	l.wants(exit.Done, nil, append(l.commandIn(out, "apply", file), "--yes")...)
 	l.wants(exit.Done, []string{"all sinks are up to date"}, "run", "--once", "--strict", "-c", file)
 	l.wants(exit.Done, []string{"8 rows compared"}, "audit", "--values", "-c", file)
