@@ -101,6 +101,12 @@ func (erasable) Search(context.Context, record.Partition, sinks.Query) (sinks.Er
 
 // start runs a node until the test ends.
 func (s *site) start(name string) *pipetest.Script {
+	script, _ := s.startStream(name)
+	return script
+}
+
+// startStream is start for a test that needs the status.
+func (s *site) startStream(name string) (*pipetest.Script, *pipeline.Stream) {
 	script := pipetest.NewScript()
 	cfg := &pipeline.Config{Name: "s", Raw: s.raw, Budget: 1 << 20, Recovery: pipeline.RecoveryConfig{Window: 1000},
 		Quarantine: pipeline.QuarantineConfig{To: s.raw.To + "/quarantine", Budget: 1 << 20},
@@ -118,7 +124,7 @@ func (s *site) start(name string) *pipetest.Script {
 	s.Cleanup(running.Wait)
 	time.Sleep(time.Second)
 	synctest.Wait()
-	return script
+	return script, stream
 }
 
 // leave stores ten offsets of each partition in turn, one commit a period, as a process that ends
@@ -196,6 +202,48 @@ func TestAStandaloneNodeSoonFillsThePartitionsOfItsEarlierProcess(t *testing.T) 
 		time.Sleep(20 * time.Second)
 		if rows := s.table.Rows(bills); len(rows) != 9 {
 			s.Errorf("the sink has %d rows", len(rows))
+		}
+	})
+}
+
+// A replaced container has a new node.id, so only missed heartbeats show that its predecessor has stopped.
+func TestAStandaloneNodeReportsTheBacklogOfItsPredecessor(t *testing.T) {
+	onSites(t, "bucket", func(s *site) {
+		s.leave(bills)
+		source, stream := s.startStream("new")
+		_, _, err := source.Assign(s.Context(), orders, 0)
+		s.must(err)
+		for _, wait := range []time.Duration{20 * time.Second, 17 * time.Minute} {
+			time.Sleep(wait)
+			st := new(pipeline.Merger).Merge(time.Now(), []pipeline.NodeStatus{{Node: "new", Status: stream.Status()}}, true)
+			k := st.Sinks[0]
+			explained := len(k.Warnings) == 1 && strings.Contains(k.Warnings[0], bills.String()+" of node dead")
+			if k.Behind != 10 || !explained || st.Verdict.Level != "warn" {
+				s.Errorf("after %v: %d behind, warnings %q, verdict %+v", wait, k.Behind, k.Warnings, st.Verdict)
+			}
+		}
+		time.Sleep(3 * time.Minute)
+		k := stream.Status().Sinks[0]
+		if rows := s.table.Rows(bills); len(rows) != 9 || k.Behind != 0 || len(k.Warnings) > 0 {
+			s.Errorf("after 20 minutes: %d rows, %d behind, warnings %q", len(rows), k.Behind, k.Warnings)
+		}
+	})
+}
+
+func TestAStandaloneNodeReportsNoBacklogOfAWorkingNeighbor(t *testing.T) {
+	onSites(t, "bucket", func(s *site) {
+		a := s.start("a")
+		epoch, _, err := a.Assign(s.Context(), orders, 0)
+		s.must(err)
+		_, b := s.startStream("b")
+		for i := range int64(120) { // a is busy for a minute, and then idle
+			if i < 12 {
+				a.Poll(orders, epoch, 10*i, 10*i+10)
+			}
+			time.Sleep(5 * time.Second)
+			if k := b.Status().Sinks[0]; k.Behind > 0 || len(k.Warnings) > 0 {
+				s.Fatalf("at step %d: %d behind, warnings %q", i, k.Behind, k.Warnings)
+			}
 		}
 	})
 }

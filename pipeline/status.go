@@ -340,7 +340,7 @@ func (s *Stream) addSinks(st *Status, o *openStream) {
 	}
 	st.addOrphans(o.owners.Orphans(func(_ raw.Holder, gone bool) bool { return gone }))
 	s.addAdopted(st, o)
-	counted := withoutRoutes(st.Partitions, s.cfg.split())
+	counted, stranded := withoutRoutes(st.Partitions, s.cfg.split()), o.owners.Stranded()
 	for i, l := range o.lanes {
 		if o.source == nil {
 			st.Sinks = append(st.Sinks, recoveredStatus(l, o.agents[i], counted))
@@ -358,6 +358,7 @@ func (s *Stream) addSinks(st *Status, o *openStream) {
 		}
 		st.Sinks[i].Rejecting = (*Rejecting)(o.rejects.Rejecting(l.Name(), time.Now()))
 		st.Sinks[i].Warnings = slices.Concat(st.Sinks[i].Warnings, o.trimmer.Warnings(i))
+		st.Sinks[i].addStranded(stranded)
 		s.addFindings(&st.Sinks[i], o, i)
 		s.addCompleteness(&st.Sinks[i], o, i)
 		st.Sinks[i].withdrawDamaged()

@@ -1,7 +1,9 @@
 package pipeline
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -30,7 +32,7 @@ func (s *Stream) slot(ctx context.Context, o *openStream, exclusive bool) (int32
 // openAdoption creates the watcher of partition owners, and returns where the intake stores records.
 func (s *Stream) openAdoption(o *openStream, exclusive bool) sinks.Raw {
 	o.owners = adoption.New(adoption.Options{Node: s.opt.Node, Peers: s.opt.Peers, Raw: o.raw, Lanes: o.lanes, Ingest: s.opt.Ingest, Once: s.opt.Once,
-		PerNode: s.cfg.perNode(), Log: s.log})
+		PerNode: s.cfg.perNode(), Log: s.log, CountStranded: !s.opt.Shared && s.opt.Ingest && !s.opt.Once && o.relay == nil})
 	if s.cfg.perNode() && !exclusive && o.relay == nil {
 		return o.owners.Keeper()
 	}
@@ -112,33 +114,40 @@ func (o *openStream) countLeftOut(ctx context.Context, p *LoadProgress) error {
 		return nil
 	}
 	for _, orphan := range o.owners.Orphans(func(h raw.Holder, _ bool) bool { return !h.Ours }) {
-		behind, err := o.owners.Backlog(ctx, []adoption.Orphan{orphan})
+		lacking, err := o.owners.Lacking(ctx, orphan.Partition)
 		if err != nil {
-			return err
+			return fmt.Errorf("cannot check that the sinks have the records of %v, which is no longer read: %w", orphan.Partition, err)
 		}
 		for i, l := range o.lanes {
-			lacking := behind[l.Name()]
-			if lacking > 0 && l.Ranges() == nil && !l.WriteOnly() { // raw's note may be older than the table
-				lacking, err = o.tableLacks(ctx, i, orphan.Partition)
-			}
-			if err != nil {
-				return err
-			}
-			p.Sinks[i].Pending += lacking
+			p.Sinks[i].Pending += lacking[l.Name()]
 		}
 	}
 	return nil
 }
 
-// tableLacks returns how many of raw's offsets of a partition are not in a sink.
-func (o *openStream) tableLacks(ctx context.Context, sink int, p record.Partition) (int64, error) {
-	head, err := o.raw.RecentHead(ctx, p)
-	if err != nil {
-		return 0, err
+// addStranded adds to a sink's backlog what it lacks of the partitions of standalone nodes that store nothing.
+func (k *SinkStatus) addStranded(all []adoption.Stranded) {
+	var lacking Count
+	var first *adoption.Stranded
+	for i, s := range all {
+		if s.Err != nil {
+			k.Behind, k.Delay, k.Done = Unknown, nil, nil
+			k.Warnings = append(k.Warnings, fmt.Sprintf("cannot count the backlog of %v, which belongs to node %s: %v", s.Partition, s.Node, s.Err))
+			return
+		}
+		if n := s.Lacking[k.id()]; n > 0 {
+			lacking, first = lacking+Count(n), cmp.Or(first, &all[i])
+		}
 	}
-	has, err := o.sinks[sink].Coverage(ctx, p)
-	span := record.Span{From: head.Genesis, To: head.Next}
-	return span.Len() - has.Within(span).Len(), err
+	if first == nil {
+		return
+	}
+	k.Behind, k.Delay, k.Done = add(k.Behind, lacking), nil, nil
+	if worse("behind", k.State) {
+		k.State = "behind"
+	}
+	k.Warnings = append(k.Warnings, fmt.Sprintf("it lacks %s of partitions that this node does not own, such as %v of node %s; "+
+		"if that node has stopped, this node takes them over within 20 minutes", records(lacking), first.Partition, first.Node))
 }
 
 // owned lists what raw has of the partitions that this node may change, whether it reads them or not.

@@ -37,6 +37,9 @@ type Options struct {
 	Once    bool // the process stops when it has caught up, and other runs with its node's id may overlap with it
 	PerNode bool // each node has a partition of its own, which no source reassigns
 	Log     *slog.Logger
+
+	// CountStranded is for a standalone node that keeps running. In a cluster, the nodes are asked instead.
+	CountStranded bool
 }
 
 // Watcher follows the owners of a stream's partitions. Its methods are safe for concurrent use.
@@ -49,6 +52,7 @@ type Watcher struct {
 	adopted    spans                     // owned and not read
 	unattended map[record.Partition]bool // see Unattended
 	abandoned  map[record.Partition]bool // see Abandoned
+	stranded   []Stranded                // replaced, never modified
 	entry      int64                     // of the owner table at the last look
 	comebacks  comebacks                 // as of that entry
 }
@@ -147,7 +151,8 @@ type run struct {
 	failed map[record.Partition]bool // partitions whose takeover ended with an error
 	fault  string                    // the last error that was logged
 
-	outdated map[record.Partition]bool // see followSource
+	outdated  map[record.Partition]bool // see followSource
+	neighbors map[raw.Holder]neighbor   // see findStranded
 }
 
 type pulse struct {
@@ -173,6 +178,7 @@ func (r *run) round(ctx context.Context) (err error) {
 	}
 	holders, _ := r.opt.Raw.Holders()
 	r.noteUnattended(holders)
+	r.findStranded(ctx, holders)
 	return err
 }
 
@@ -199,11 +205,11 @@ func (r *run) followSource(ctx context.Context) {
 	if !due {
 		return
 	}
-	err := r.opt.Raw.CheckOwned(ctx) // after a rebalance, another node has taken them
-	r.report(ctx, err)
-	if err == nil {
-		r.fill(ctx, r.opt.Raw.Owned())
+	if err := r.opt.Raw.CheckOwned(ctx); err != nil { // after a rebalance, another node has taken them
+		r.report(ctx, err)
+		return
 	}
+	r.fill(ctx, r.opt.Raw.Owned())
 }
 
 // look acts on the verdicts, after a reading of the owner table that began at a time. changed is closed by
@@ -224,6 +230,7 @@ func (r *run) look(ctx context.Context, began time.Time, changed <-chan struct{}
 			abandoned[h.Partition] = true
 		}
 	}
+	r.findStranded(ctx, holders)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.unchecked, r.abandoned = changed, abandoned
@@ -245,7 +252,7 @@ func (r *run) noteUnattended(holders []raw.Holder) {
 
 // unsettled reports whether partitions may still move without another verdict.
 func (r *run) unsettled() bool {
-	return len(r.unattended)+len(r.pulses)+len(r.failed)+len(r.adopted) > 0
+	return len(r.unattended)+len(r.pulses)+len(r.failed)+len(r.adopted)+len(r.neighbors) > 0
 }
 
 // orphans returns the holders whose partitions are to be adopted now.

@@ -1,14 +1,12 @@
 package adoption
 
 import (
-	"context"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/process/liveness"
 	"github.com/stream-arrow/twgd/internal/record"
-	"github.com/stream-arrow/twgd/pipeline/lane"
 	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
@@ -84,37 +82,4 @@ func (w *Watcher) Current() bool {
 	default:
 		return w.unchecked != nil && w.opt.Peers.Of(w.opt.Node).State == liveness.Alive
 	}
-}
-
-// Backlog counts, by sink, the offsets of partitions that a sink is not known to have. It uses the
-// coverage that their owners noted in raw, so the count may be too high, but never too low.
-func (w *Watcher) Backlog(ctx context.Context, orphans []Orphan) (map[string]int64, error) {
-	behind := map[string]int64{}
-	for _, o := range orphans {
-		head, err := w.opt.Raw.RecentHead(ctx, o.Partition)
-		if err != nil {
-			return nil, err
-		}
-		span := record.Span{From: head.Genesis, To: head.Next}
-		for _, l := range w.opt.Lanes {
-			has, err := w.covered(ctx, l, o.Partition)
-			if err != nil {
-				return nil, err
-			}
-			behind[l.Name()] += span.Len() - has.Within(span).Len()
-		}
-	}
-	return behind, nil
-}
-
-func (w *Watcher) covered(ctx context.Context, l *lane.Lane, p record.Partition) (record.SpanSet, error) {
-	has, _ := l.Coverage(p)
-	if l.Ranges() != nil {
-		state, err := l.Ranges().State(ctx, p)
-		has.Union(state.Covered)
-		return has, err
-	}
-	noted, err := w.opt.Raw.NotedCoverage(ctx, p, l.Name())
-	has.Union(noted)
-	return has, err
 }

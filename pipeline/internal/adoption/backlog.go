@@ -1,0 +1,145 @@
+package adoption
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/lane"
+	"github.com/stream-arrow/twgd/sinks/raw"
+)
+
+// Backlog counts, by sink, the offsets of partitions that a sink is not known to have. It uses the
+// coverage that their owners noted in raw, so the count may be too high, but never too low.
+func (w *Watcher) Backlog(ctx context.Context, orphans []Orphan) (map[string]int64, error) {
+	behind := map[string]int64{}
+	for _, o := range orphans {
+		missing, err := w.unnoted(ctx, o.Partition)
+		if err != nil {
+			return nil, err
+		}
+		for l, offsets := range missing {
+			behind[l.Name()] += offsets.Len()
+		}
+	}
+	return behind, nil
+}
+
+// Lacking is Backlog for one partition, except that it asks a table before it counts offsets as missing from it. It leaves
+// out the sinks that lack nothing.
+func (w *Watcher) Lacking(ctx context.Context, p record.Partition) (map[string]int64, error) {
+	missing, err := w.unnoted(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	behind := map[string]int64{}
+	for l, offsets := range missing {
+		recorded, err := l.Recorded(ctx, p)
+		if err != nil {
+			return nil, err
+		}
+		if n := offsets.Difference(recorded).Len(); n > 0 {
+			behind[l.Name()] = n
+		}
+	}
+	return behind, nil
+}
+
+// unnoted returns raw's offsets of p that a lane is not known to have written, for the lanes that have any.
+func (w *Watcher) unnoted(ctx context.Context, p record.Partition) (map[*lane.Lane]record.SpanSet, error) {
+	head, err := w.opt.Raw.RecentHead(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	stored := record.NewSpanSet(record.Span{From: head.Genesis, To: head.Next})
+	missing := map[*lane.Lane]record.SpanSet{}
+	for _, l := range w.opt.Lanes {
+		has, err := w.covered(ctx, l, p)
+		if err != nil {
+			return nil, err
+		}
+		if offsets := stored.Difference(has); offsets.Len() > 0 {
+			missing[l] = offsets
+		}
+	}
+	return missing, nil
+}
+
+func (w *Watcher) covered(ctx context.Context, l *lane.Lane, p record.Partition) (record.SpanSet, error) {
+	has, _ := l.Coverage(p)
+	if l.Ranges() != nil {
+		state, err := l.Ranges().State(ctx, p)
+		has.Union(state.Covered)
+		return has, err
+	}
+	noted, err := w.opt.Raw.NotedCoverage(ctx, p, l.Name())
+	has.Union(noted)
+	return has, err
+}
+
+// Stranded is a partition whose records a sink lacks, while its owner is a standalone node that stores nothing. That
+// node has probably stopped, but only its missed heartbeats can show it.
+type Stranded struct {
+	Partition record.Partition
+	Node      string           // of its owner
+	Lacking   map[string]int64 // offsets by sink; nil if Err is set
+	Err       error            // why they could not be counted
+}
+
+// Stranded lists the stranded partitions in order. It does no I/O, and needs Options.CountStranded.
+func (w *Watcher) Stranded() []Stranded {
+	w.mu.Lock()
+	stranded := w.stranded
+	w.mu.Unlock()
+	if len(stranded) == 0 {
+		return nil
+	}
+	owned := w.opt.Raw.Owned()
+	return slices.DeleteFunc(slices.Clone(stranded), func(s Stranded) bool {
+		_, ours := owned[s.Partition]
+		return ours
+	})
+}
+
+// neighbor is what a standalone node knows about a partition of another node.
+type neighbor struct {
+	pulse
+	written bool // the sinks had all of its records at this pulse
+}
+
+// findStranded counts the backlog of the partitions that a standalone node leaves to a quiet owner.
+func (r *run) findStranded(ctx context.Context, holders []raw.Holder) {
+	if !r.opt.CountStranded {
+		return
+	}
+	var stranded []Stranded
+	before := r.neighbors
+	r.neighbors = map[raw.Holder]neighbor{}
+	for _, h := range holders {
+		if h.Ours || r.judge.decide(h) != leave {
+			continue
+		}
+		if n, ok := before[h]; ok && time.Since(n.since) < quietFor { // another reading could not show it as quiet
+			r.neighbors[h] = n
+			continue
+		}
+		now, err := r.pulse(ctx, h, before[h].pulse)
+		n := neighbor{pulse: now, written: before[h].written && now == before[h].pulse}
+		if !n.written && time.Since(now.since) >= quietFor {
+			s := Stranded{Partition: h.Partition, Node: h.Node, Err: err}
+			if err == nil {
+				s.Lacking, s.Err = r.Lacking(ctx, h.Partition)
+			}
+			n.written = s.Err == nil && len(s.Lacking) == 0
+			if !n.written {
+				stranded = append(stranded, s)
+			}
+		}
+		r.neighbors[h] = n
+	}
+	slices.SortFunc(stranded, func(a, b Stranded) int { return a.Partition.Compare(b.Partition) })
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.stranded = stranded
+}
