@@ -130,7 +130,7 @@ const reportEvery = 10 * time.Minute
 func (s *Stream) report(ctx context.Context) {
 	ticker := time.NewTicker(reportEvery)
 	defer ticker.Stop()
-	was := s.Status()
+	stored := s.Status().stored
 	for {
 		select {
 		case <-ctx.Done():
@@ -138,8 +138,8 @@ func (s *Stream) report(ctx context.Context) {
 		case <-ticker.C:
 		}
 		now := s.Status()
-		s.log.Log(ctx, now.Verdict.severity(), now.Verdict.Text, now.since(&was)...)
-		was = now
+		s.log.Log(ctx, now.Verdict.severity(), now.Verdict.Text, now.since(stored)...)
+		stored = now.stored
 	}
 }
 
@@ -150,10 +150,10 @@ func (v Verdict) severity() slog.Level {
 	return slog.LevelInfo
 }
 
-// since returns the figures of the line: what was stored since an earlier status, and what is left
+// since returns the figures of the line: what was stored since an earlier count, and what is left
 // for raw and for each sink.
-func (st *Status) since(was *Status) []any {
-	figures := []any{"stored", st.stored - was.stored, "behind", st.Behind.String()}
+func (st *Status) since(stored int64) []any {
+	figures := []any{"stored", st.stored - stored, "behind", st.Behind.String()}
 	for _, k := range st.Sinks {
 		figures = append(figures, "sink_"+k.Name, fmt.Sprintf("%s, %s behind", k.State, k.Behind))
 	}

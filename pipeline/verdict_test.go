@@ -66,7 +66,7 @@ func TestPeriodicLogLineHasTheFigures(t *testing.T) {
 		t.Helper()
 		var log strings.Builder
 		was, now := Status{stored: 100}, Status{stored: 1100, Behind: 3, Sinks: []SinkStatus{{Name: "db", State: "waiting", Behind: 1000}, {Name: "lake", State: "live", Behind: Unknown}}}
-		slog.New(slog.NewTextHandler(&log, nil)).Log(t.Context(), v.severity(), v.Text, now.since(&was)...)
+		slog.New(slog.NewTextHandler(&log, nil)).Log(t.Context(), v.severity(), v.Text, now.since(was.stored)...)
 		if _, line, _ := strings.Cut(log.String(), " "); line != want+" stored=1000 behind=3 sink_db=\"waiting, 1000 behind\" sink_lake=\"live, ? behind\"\n" {
 			t.Errorf("%s, want %s", line, want)
 		}
