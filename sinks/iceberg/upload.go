@@ -48,6 +48,7 @@ type upload struct {
 	drafts []snapshots.Draft // that were proposed and are not known to be lost
 
 	named     bool // the files were offered to a committer, whose commits are not in drafts
+	landed    bool // review has found one of the drafts in the table
 	abandoned bool
 }
 
@@ -119,10 +120,11 @@ func (u *upload) proposeIn(ctx context.Context, change *catalog.Change, v *view,
 	return change.AddSnapshot(draft.Snapshot), nil
 }
 
-// review deletes the manifests of drafts that have provably lost to another commit.
+// review deletes the manifests of drafts that have provably lost to another commit, and notes whether one has won.
 func (u *upload) review(ctx context.Context, v *view) {
 	if u != nil && u.view.meta.UUID == v.meta.UUID {
 		u.drafts = v.dropLost(ctx, u.drafts)
+		u.landed = u.landed || u.committed(v)
 	}
 }
 
@@ -142,13 +144,16 @@ func (u *upload) reusable(v *view) bool {
 // hasRowIDs is false until the first commit in format version 3.
 func (v *view) hasRowIDs() bool { return v.meta.Current() != nil && v.meta.Current().FirstRowID != nil }
 
-// abandon deletes the files. If a commit has named them, it leaves that to settle. If a committer may have named them,
-// they are never deleted.
+// abandon deletes the files, unless the table has taken them. If a commit has named them, it leaves that to settle. If a
+// committer may have named them, they are never deleted.
 func (u *upload) abandon(ctx context.Context) {
 	if u == nil || u.abandoned {
 		return
 	}
 	u.abandoned = true
+	if u.landed {
+		return
+	}
 	stored := u.stored
 	if u.named {
 		stored = nil

@@ -65,10 +65,10 @@ func UniqueName() string { return strings.ToLower(rand.Text()) }
 func (t Tree) Write(ctx context.Context, m *catalog.Metadata, edit Edit) (Draft, error) {
 	w := writer{Tree: t, table: m, erasure: edit.Erasure, counts: map[string]int64{}}
 	s := &w.Snapshot
-	*s = catalog.Snapshot{ID: 1 + random.Int64N(math.MaxInt64), SequenceNumber: m.LastSequenceNumber + 1, SchemaID: &m.CurrentSchemaID,
+	*s = catalog.Snapshot{ID: 1 + random.Int64N(math.MaxInt64), SequenceNumber: m.LastSequenceNumber + 1, SchemaID: new(m.CurrentSchemaID),
 		Timestamp: max(time.Now().UnixMilli(), m.LastUpdated)} // catalogs refuse a clock that lags
 	if parent := m.Current(); parent != nil {
-		s.Parent = &parent.ID
+		s.Parent = new(parent.ID) // a pointer into m would keep all its snapshots in memory
 	}
 	manifests, err := w.manifests(ctx, edit)
 	if err != nil {
