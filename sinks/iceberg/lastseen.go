@@ -96,14 +96,30 @@ func (t *table) see(m *catalog.Metadata) *view {
 	}
 	t.latest.view = &view{table: t, meta: m.WithoutHistory(), columns: v.columns, tree: v.tree}
 	t.latest.packed = nil
-	if time.Since(t.latest.used) > lakehouse.IdleAfter(t.sink.config.RollAge()) {
-		t.latest.pack()
-	}
+	t.latest.packIfIdle()
 	return v
 }
 
-// pack replaces the view with its packed form. A version that cannot be packed stays as it is.
-func (s *lastSeen) pack() {
+// packIdleTables packs the tables that have become idle. Their next polls would do that too, but those of many tables are
+// minutes apart. It does nothing if it has run recently.
+func (s *Sink) packIdleTables() {
+	last, now := s.packedAt.Load(), time.Now().UnixNano()
+	if time.Duration(now-last) < lakehouse.IdleAfter(s.config.RollAge())/4 || !s.packedAt.CompareAndSwap(last, now) {
+		return
+	}
+	for _, seen := range s.shared.Seen() {
+		t := seen.(*table)
+		t.mu.Lock()
+		t.latest.packIfIdle()
+		t.mu.Unlock()
+	}
+}
+
+// packIfIdle replaces the view of an idle table with its packed form. A version that cannot be packed stays as it is.
+func (s *lastSeen) packIfIdle() {
+	if s.view == nil || time.Since(s.used) <= lakehouse.IdleAfter(s.view.sink.config.RollAge()) {
+		return
+	}
 	m := s.view.meta
 	meta, err := packed.Of(m, &s.view.sink.shared.Packing)
 	if err != nil {

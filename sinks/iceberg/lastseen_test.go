@@ -42,3 +42,33 @@ func TestAnIdleTableIsPackedAndKeepsItsWarningsAndColumns(t *testing.T) {
 		t.Error("the table is still packed after a commit")
 	}
 }
+
+func TestAnIdleTableIsPackedWithoutAPoll(t *testing.T) {
+	l := newLake(t, startFake(t))
+	l.config.Table = l.name[0] + ".{topic}"
+	s := l.sink()
+	other := p0
+	other.Topic = "other"
+	l.write(s, rows(p0, 0, 1), rows(other, 0, 1))
+	idle, busy := s.tableOf(p0.Topic), s.tableOf(other.Topic)
+	idle.latest.used = time.Now().Add(-24 * time.Hour)
+	s.packedAt.Store(idle.latest.used.UnixNano())
+
+	l.write(s, rows(other, 1, 2))
+	if idle.peek().packed == nil || busy.peek().packed != nil {
+		t.Errorf("the idle table is kept as %+v, and the busy one as %+v", idle.peek(), busy.peek())
+	}
+}
+
+// Only the table's next transaction would free such an upload, and the table of a deleted topic has none.
+func TestASuccessfulCompactionLeavesNoUploadToSettle(t *testing.T) {
+	l := newLake(t, startFake(t))
+	s := l.sink()
+	for i := range int64(compactAt) {
+		l.write(s, rows(p0, i, i+1))
+	}
+	if files, left := len(l.dataFiles()), len(s.tableOf("").unsettled); files != 1 || left != 0 {
+		t.Errorf("the table has %d files, and %d uploads are not settled", files, left)
+	}
+	l.holds(rows(p0, 0, compactAt))
+}

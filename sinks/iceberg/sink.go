@@ -19,6 +19,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync/atomic"
 
 	"github.com/stream-arrow/twgd/internal/client/iceberg/catalog"
 	"github.com/stream-arrow/twgd/internal/client/iceberg/snapshots"
@@ -49,6 +50,7 @@ type Sink struct {
 
 	buckets   *storage.Files // shared by the tables
 	manifests snapshots.Cache
+	packedAt  atomic.Int64 // when packIdleTables last ran, in nanoseconds since the epoch
 }
 
 type front = lakehouse.Front

@@ -26,6 +26,7 @@ func cleanupContext() (context.Context, context.CancelFunc) {
 
 // schedule starts what is due after a load was committed. If the table has a committer, only that node does the work.
 func (v *view) schedule() {
+	v.sink.packIdleTables()
 	t, due := v.table, v.expiryDue() || v.purgeDue()
 	t.mu.Lock()
 	defer t.mu.Unlock()
