@@ -281,7 +281,9 @@ func (s *Stream) Status() Status {
 			state = "waiting" // for its stream
 		}
 		for _, c := range s.cfg.Sinks {
-			st.Sinks = append(st.Sinks, newSinkStatus(lane.Status{Name: c.Name, State: state}))
+			k := newSinkStatus(lane.Status{Name: c.Name, State: state})
+			k.Findings = s.inherited[c.Name]
+			st.Sinks = append(st.Sinks, k)
 		}
 	}
 	st.Name, st.Sole = s.cfg.Name, s.cfg.Sole()

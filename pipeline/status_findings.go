@@ -11,6 +11,20 @@ import (
 	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
+// Inherit makes s report the findings that an earlier run of its stream knew, until s is open and has read them itself.
+// Call it before s is used.
+func (s *Stream) Inherit(earlier *Stream) {
+	o, _ := earlier.state()
+	if o == nil {
+		s.inherited = earlier.inherited
+		return
+	}
+	s.inherited = map[string][]Finding{}
+	for i, l := range o.lanes {
+		s.inherited[l.Name()] = earlier.describeFindings(o, i)
+	}
+}
+
 // addFindings adds those of sink i to its status, and warns if they may be unknown or ignored.
 func (s *Stream) addFindings(k *SinkStatus, o *openStream, i int) {
 	k.Findings = s.describeFindings(o, i)

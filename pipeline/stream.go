@@ -97,6 +97,8 @@ type Stream struct {
 	finalAges []time.Duration // with Options.Once: the longest roll age of each lane; nil until raw has everything
 
 	budgetUnset bool // as last tuned; guarded by mu
+
+	inherited map[string][]Finding // by sink; see Inherit
 }
 
 // New does no I/O.

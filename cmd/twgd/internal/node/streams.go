@@ -261,6 +261,9 @@ func (s *streams) replace(configs []pipeline.Config, token string, keep func(nam
 		r := old[configs[i].Name]
 		if r == nil {
 			r = s.new(&configs[i])
+			if j := slices.IndexFunc(stopping, func(e *running) bool { return e.Name() == r.Name() }); j >= 0 {
+				r.Inherit(stopping[j].Stream)
+			}
 			r.listener = cmp.Or(listeners[r.Name()], r.listener)
 			r.listener.Resume()
 			fresh = append(fresh, r)
