@@ -35,6 +35,8 @@ type site struct {
 	table  *pipetest.Table
 	leases *lease.Client // nil without a cluster
 	host   control.Host  // nil if applies are ignored
+
+	logs map[record.Partition]record.Span // that the source lists; nil if it cannot list them
 }
 
 const period = 5 * time.Minute // of folding
@@ -73,6 +75,14 @@ func (s *site) must(err error) {
 type scriptOptions struct {
 	sources.Config
 	script *pipetest.Script
+	logs   map[record.Partition]record.Span
+}
+
+func (o scriptOptions) Ranges(context.Context) (map[record.Partition]record.Span, error) {
+	if o.logs == nil {
+		return nil, errors.ErrUnsupported
+	}
+	return o.logs, nil
 }
 
 func (o scriptOptions) New(sources.Deps) (sources.Source, error) { return o.script, nil }
@@ -111,7 +121,7 @@ func (s *site) startStream(name string) (*pipetest.Script, *pipeline.Stream) {
 	cfg := &pipeline.Config{Name: "s", Raw: s.raw, Budget: 1 << 20, Recovery: pipeline.RecoveryConfig{Window: 1000},
 		Quarantine: pipeline.QuarantineConfig{To: s.raw.To + "/quarantine", Budget: 1 << 20},
 		Sinks:      []pipeline.SinkConfig{{Name: "t", Deadline: config.Duration(time.Minute), Queue: 1 << 20}}}
-	cfg.Source.Options, cfg.Sinks[0].Options = scriptOptions{script: script}, tableOptions{table: s.table}
+	cfg.Source.Options, cfg.Sinks[0].Options = scriptOptions{script: script, logs: s.logs}, tableOptions{table: s.table}
 	stream := pipeline.New(cfg, pipeline.Options{Node: name, Instance: "1", Grace: time.Minute, Ingest: true, Recover: true,
 		Leases: s.leases, Control: s.host, Shared: s.leases != nil, Metrics: pipeline.NewMetrics(prometheus.NewRegistry()),
 		Log: slog.New(slog.NewTextHandler(s.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))})
@@ -206,9 +216,27 @@ func TestAStandaloneNodeSoonFillsThePartitionsOfItsEarlierProcess(t *testing.T) 
 	})
 }
 
-// A replaced container has a new node.id, so only missed heartbeats show that its predecessor has stopped.
-func TestAStandaloneNodeReportsTheBacklogOfItsPredecessor(t *testing.T) {
+// A replaced container has a new node.id.
+func TestAStandaloneNodeSoonFillsTheDeletedTopicsOfItsPredecessor(t *testing.T) {
+	deleted, recreated := bills, bills
+	deleted.TopicID[0], recreated.TopicID[0] = 1, 2
+	for _, listed := range []record.Partition{orders, recreated} {
+		onSites(t, "bucket", func(s *site) {
+			s.logs = map[record.Partition]record.Span{listed: {}}
+			s.leave(deleted)
+			s.start("new")
+			time.Sleep(20 * time.Second)
+			if rows := s.table.Rows(deleted); len(rows) != 9 {
+				s.Errorf("the source lists %v, and the sink has %d rows", listed, len(rows))
+			}
+		})
+	}
+}
+
+// The other node may still read the partition, so only its missed heartbeats show that it has stopped.
+func TestAStandaloneNodeReportsTheBacklogOfAQuietNeighbor(t *testing.T) {
 	onSites(t, "bucket", func(s *site) {
+		s.logs = map[record.Partition]record.Span{orders: {}, bills: {}}
 		s.leave(bills)
 		source, stream := s.startStream("new")
 		_, _, err := source.Assign(s.Context(), orders, 0)

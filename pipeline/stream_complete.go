@@ -181,9 +181,10 @@ func (s *Stream) timedSink(o *openStream, i int) *completeness.Sink {
 func oneTable(string) string { return "" }
 
 // keptTopics implements completeness.SinkOptions.Keeps. A table's keeper is the node that would be its committer. The
-// keeper of the stream as a whole takes the tables whose partitions have no running owner.
+// keeper of the stream as a whole takes the tables whose partitions have no running owner. A standalone node cannot tell
+// whether another owner runs, so it keeps all tables.
 func (s *Stream) keptTopics(o *openStream, tableOf func(topic string) string) func(topic string) bool {
-	if o.exclusive() {
+	if o.exclusive() || s.opt.standalone() {
 		return func(string) bool { return true }
 	}
 	owners, _ := o.ownerNodes()

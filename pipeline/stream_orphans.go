@@ -31,12 +31,44 @@ func (s *Stream) slot(ctx context.Context, o *openStream, exclusive bool) (int32
 
 // openAdoption creates the watcher of partition owners, and returns where the intake stores records.
 func (s *Stream) openAdoption(o *openStream, exclusive bool) sinks.Raw {
-	o.owners = adoption.New(adoption.Options{Node: s.opt.Node, Peers: s.opt.Peers, Raw: o.raw, Lanes: o.lanes, Ingest: s.opt.Ingest, Once: s.opt.Once,
-		PerNode: s.cfg.perNode(), Log: s.log, CountStranded: !s.opt.Shared && s.opt.Ingest && !s.opt.Once && o.relay == nil})
+	opt := adoption.Options{Node: s.opt.Node, Peers: s.opt.Peers, Raw: o.raw, Lanes: o.lanes, Ingest: s.opt.Ingest, Once: s.opt.Once,
+		PerNode: s.cfg.perNode(), Log: s.log}
+	if s.opt.standalone() && o.relay == nil {
+		opt.Readable = s.readable
+	}
+	o.owners = adoption.New(opt)
 	if s.cfg.perNode() && !exclusive && o.relay == nil {
 		return o.owners.Keeper()
 	}
 	return o.records()
+}
+
+// standalone reports whether the node keeps reading its source without a cluster.
+func (o *Options) standalone() bool { return !o.Shared && o.Ingest && !o.Once }
+
+// readable implements adoption.Options.Readable. If the source cannot list its partitions, any may have a reader. A node
+// with a partition of its own needs no protection, because it takes that back within its next write.
+func (s *Stream) readable(ctx context.Context) func(record.Partition) bool {
+	if s.cfg.perNode() {
+		return func(record.Partition) bool { return false }
+	}
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	logs, err := s.cfg.Source.Options.Ranges(ctx)
+	if err != nil {
+		return func(record.Partition) bool { return true }
+	}
+	listed := map[partitionName]record.Partition{}
+	for p := range logs {
+		listed[partitionName{p.Topic, p.Number}] = p
+	}
+	rule := s.cfg.split()
+	return func(chain record.Partition) bool {
+		chain = rule.Parent(chain)
+		p, exists := listed[partitionName{chain.Topic, chain.Number}]
+		recreated := p.Cluster == chain.Cluster && p.TopicID != chain.TopicID && chain.TopicID != [16]byte{}
+		return exists && !recreated
+	}
 }
 
 // addAdopted lists the partitions that this node has adopted.

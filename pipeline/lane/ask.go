@@ -233,12 +233,8 @@ func (l *Lane) readCoverage(ctx context.Context, p record.Partition, admitted bo
 	return state.Covered, ofRanges(err)
 }
 
-// Recorded asks a table for its coverage of a partition that the lane does not fill, and remembers nothing. For a sink
-// whose coverage is kept in raw, it returns the empty set.
+// Recorded asks a table for its coverage of a partition that the lane does not fill, and remembers nothing.
 func (l *Lane) Recorded(ctx context.Context, p record.Partition) (record.SpanSet, error) {
-	if l.opt.WriteOnly || l.opt.Ranges != nil {
-		return record.SpanSet{}, nil
-	}
 	if !l.Reached() {
 		return record.SpanSet{}, fmt.Errorf("sink %s is not open yet", l.Name())
 	}

@@ -38,8 +38,9 @@ type Options struct {
 	PerNode bool // each node has a partition of its own, which no source reassigns
 	Log     *slog.Logger
 
-	// CountStranded is for a standalone node that keeps running. In a cluster, the nodes are asked instead.
-	CountStranded bool
+	// Readable is set for a standalone node that keeps running, and nil otherwise. It returns a function that reports whether
+	// another node might need a partition in order to read the source.
+	Readable func(context.Context) func(record.Partition) bool
 }
 
 // Watcher follows the owners of a stream's partitions. Its methods are safe for concurrent use.
@@ -178,7 +179,9 @@ func (r *run) round(ctx context.Context) (err error) {
 	}
 	holders, _ := r.opt.Raw.Holders()
 	r.noteUnattended(holders)
-	r.findStranded(ctx, holders)
+	if due := r.findStranded(ctx, holders); len(due) > 0 {
+		err = errors.Join(err, r.adopt(ctx, due))
+	}
 	return err
 }
 
@@ -222,6 +225,7 @@ func (r *run) look(ctx context.Context, began time.Time, changed <-chan struct{}
 		r.moved()
 	}
 	due, err := r.orphans(ctx, holders)
+	due = append(due, r.findStranded(ctx, holders)...)
 	abandoned := map[record.Partition]bool{}
 	if r.opt.Ingest {
 		err = errors.Join(err, r.adopt(ctx, due), r.takeBack(ctx))
@@ -230,7 +234,6 @@ func (r *run) look(ctx context.Context, began time.Time, changed <-chan struct{}
 			abandoned[h.Partition] = true
 		}
 	}
-	r.findStranded(ctx, holders)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.unchecked, r.abandoned = changed, abandoned

@@ -15,58 +15,54 @@ import (
 func (w *Watcher) Backlog(ctx context.Context, orphans []Orphan) (map[string]int64, error) {
 	behind := map[string]int64{}
 	for _, o := range orphans {
-		missing, err := w.unnoted(ctx, o.Partition)
-		if err != nil {
+		if err := w.count(ctx, o.Partition, w.noted, behind); err != nil {
 			return nil, err
-		}
-		for l, offsets := range missing {
-			behind[l.Name()] += offsets.Len()
 		}
 	}
 	return behind, nil
 }
 
-// Lacking is Backlog for one partition, except that it asks a table before it counts offsets as missing from it. It leaves
-// out the sinks that lack nothing.
+// Lacking is Backlog for one partition, except that it asks the tables. It leaves out the sinks that lack nothing.
 func (w *Watcher) Lacking(ctx context.Context, p record.Partition) (map[string]int64, error) {
-	missing, err := w.unnoted(ctx, p)
-	if err != nil {
+	behind := map[string]int64{}
+	if err := w.count(ctx, p, w.recorded, behind); err != nil {
 		return nil, err
 	}
-	behind := map[string]int64{}
-	for l, offsets := range missing {
-		recorded, err := l.Recorded(ctx, p)
-		if err != nil {
-			return nil, err
-		}
-		if n := offsets.Difference(recorded).Len(); n > 0 {
-			behind[l.Name()] = n
-		}
-	}
 	return behind, nil
 }
 
-// unnoted returns raw's offsets of p that a lane is not known to have written, for the lanes that have any.
-func (w *Watcher) unnoted(ctx context.Context, p record.Partition) (map[*lane.Lane]record.SpanSet, error) {
+// coverageReader returns a sink's coverage of a partition that its lane does not fill.
+type coverageReader func(context.Context, *lane.Lane, record.Partition) (record.SpanSet, error)
+
+// count adds raw's offsets of p that a sink does not cover to that sink's number in behind.
+func (w *Watcher) count(ctx context.Context, p record.Partition, coverage coverageReader, behind map[string]int64) error {
 	head, err := w.opt.Raw.RecentHead(ctx, p)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	stored := record.NewSpanSet(record.Span{From: head.Genesis, To: head.Next})
-	missing := map[*lane.Lane]record.SpanSet{}
+	stored := record.Span{From: head.Genesis, To: head.Next}
 	for _, l := range w.opt.Lanes {
-		has, err := w.covered(ctx, l, p)
+		has, err := coverage(ctx, l, p)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		if offsets := stored.Difference(has); offsets.Len() > 0 {
-			missing[l] = offsets
+		if n := stored.Len() - has.Within(stored).Len(); n > 0 {
+			behind[l.Name()] += n
 		}
 	}
-	return missing, nil
+	return nil
 }
 
-func (w *Watcher) covered(ctx context.Context, l *lane.Lane, p record.Partition) (record.SpanSet, error) {
+// recorded asks a sink that keeps its own coverage, and raw for any other.
+func (w *Watcher) recorded(ctx context.Context, l *lane.Lane, p record.Partition) (record.SpanSet, error) {
+	if l.WriteOnly() || l.Ranges() != nil {
+		return w.noted(ctx, l, p)
+	}
+	return l.Recorded(ctx, p)
+}
+
+// noted returns the coverage that raw or the lane knows.
+func (w *Watcher) noted(ctx context.Context, l *lane.Lane, p record.Partition) (record.SpanSet, error) {
 	has, _ := l.Coverage(p)
 	if l.Ranges() != nil {
 		state, err := l.Ranges().State(ctx, p)
@@ -87,7 +83,7 @@ type Stranded struct {
 	Err       error            // why they could not be counted
 }
 
-// Stranded lists the stranded partitions in order. It does no I/O, and needs Options.CountStranded.
+// Stranded lists the stranded partitions in order. It does no I/O, and needs Options.Readable.
 func (w *Watcher) Stranded() []Stranded {
 	w.mu.Lock()
 	stranded := w.stranded
@@ -108,10 +104,11 @@ type neighbor struct {
 	written bool // the sinks had all of its records at this pulse
 }
 
-// findStranded counts the backlog of the partitions that a standalone node leaves to a quiet owner.
-func (r *run) findStranded(ctx context.Context, holders []raw.Holder) {
-	if !r.opt.CountStranded {
-		return
+// findStranded counts the backlog of the partitions that a standalone node leaves to a quiet owner. It returns the holders
+// of those that are to be adopted: no node needs them for reading, and they were claimed before this process started.
+func (r *run) findStranded(ctx context.Context, holders []raw.Holder) (due []raw.Holder) {
+	if r.opt.Readable == nil {
+		return nil
 	}
 	var stranded []Stranded
 	before := r.neighbors
@@ -135,11 +132,19 @@ func (r *run) findStranded(ctx context.Context, holders []raw.Holder) {
 			if !n.written {
 				stranded = append(stranded, s)
 			}
+			if len(s.Lacking) > 0 && r.judge.predates(h) {
+				due = append(due, h)
+			}
 		}
 		r.neighbors[h] = n
+	}
+	if len(due) > 0 {
+		readable := r.opt.Readable(ctx)
+		due = slices.DeleteFunc(due, func(h raw.Holder) bool { return readable(h.Partition) })
 	}
 	slices.SortFunc(stranded, func(a, b Stranded) int { return a.Partition.Compare(b.Partition) })
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.stranded = stranded
+	return due
 }

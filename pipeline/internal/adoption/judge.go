@@ -147,11 +147,14 @@ func (j *judge) decide(h raw.Holder) decision {
 	// There is no verdict on an earlier process of this node, or on a node that left before this one started.
 	earlier := h.Node == j.node && (j.standalone || j.inCluster())
 	left := j.perNode && j.of(h.Node).State == liveness.Unknown && j.inCluster()
-	if (earlier || left) && h.Entry <= j.first.entry {
+	if (earlier || left) && j.predates(h) {
 		return whenQuiet
 	}
 	return leave
 }
+
+// predates reports whether h had claimed its partition by the first look of this process.
+func (j *judge) predates(h raw.Holder) bool { return j.first != nil && h.Entry <= j.first.entry }
 
 // inCluster reports whether this node is in contact with a quorum.
 func (j *judge) inCluster() bool { return j.of(j.node).State == liveness.Alive }

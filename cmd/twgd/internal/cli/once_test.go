@@ -68,6 +68,10 @@ func TestRunOnceSaysWhenASinkLacksADeletedTopic_Slow(t *testing.T) {
 	l.wants(exit.Done, nil, append(l.commandIn(out, "apply", file), "--yes")...)
 	l.wants(exit.Done, []string{"all sinks are up to date"}, "run", "--once", "--strict", "-c", file)
 	l.wants(exit.Done, []string{"8 rows compared"}, "audit", "--values", "-c", file)
+
+	l.wants(exit.Done, nil, "run", "--once", "-c", file)
+	l.must(os.RemoveAll(filepath.Dir(log))) // raw still has its note that the table is complete
+	l.wants(exit.Audit, []string{warning}, "run", "--once", "--strict", "-c", file)
 }
 
 func TestRunOnceFailsIfEveryRecordIsRejected_Slow(t *testing.T) {
