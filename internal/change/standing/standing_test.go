@@ -91,6 +91,24 @@ func TestRepeatedFindingKeepsItsFirstTimeAndItsDepth(t *testing.T) {
 	}
 }
 
+// A background audit that was running when a repair began reports the same damage again.
+func TestRepairEndsTheReportsOfEarlierChecksOnly(t *testing.T) {
+	l := newLab(t)
+	l.report(changed("a"), changed("b"), changed("c"))
+	known, began := l.load(), sameTime.Add(time.Hour)
+	earlier, later := changed("a"), changed("b")
+	earlier.At, later.At = began.Add(-time.Minute), began.Add(time.Minute)
+	l.report(earlier, later)
+
+	l.record(Check{Ended: l.load().Preceding(known, began).Open()})
+	if open := l.load().Open(); len(open) != 1 || open[0].Subject() != later.Subject() {
+		t.Errorf("the findings are %+v, want only %+v", open, later)
+	}
+	if ended := known.Preceding(known, sameTime.Add(-time.Hour)).Open(); len(ended) != 3 {
+		t.Errorf("with a clock that lags, a repair ends only %+v", ended)
+	}
+}
+
 func TestCheckWithoutEffectWritesNothing(t *testing.T) {
 	l := newLab(t)
 	l.record(Check{Ended: []change.Finding{changed("a")}})

@@ -64,6 +64,17 @@ type report struct {
 
 func reportOf(f change.Finding) report { return report{f.Subject(), f.Entry, f.At.UnixNano()} }
 
+// Preceding returns the part of s that describes the tables from before a repair: the reports that were in the state known
+// when the repair began, and those of checks that were already running.
+func (s State) Preceding(known State, began time.Time) State {
+	loaded := map[report]bool{}
+	for _, f := range known.Findings {
+		loaded[reportOf(f)] = true
+	}
+	s.Findings = slices.DeleteFunc(slices.Clone(s.Findings), func(f change.Finding) bool { return !loaded[reportOf(f)] && !f.At.Before(began) })
+	return s
+}
+
 // After returns the state that follows a check. The findings that are new to the log have no Entry yet.
 func (s State) After(c Check) State {
 	ended := map[report]bool{}

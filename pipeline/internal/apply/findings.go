@@ -3,6 +3,7 @@ package apply
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/change/standing"
@@ -111,9 +112,14 @@ func (r *Result) rewritten(accepted change.Problems) change.Spans {
 	return all
 }
 
-// endFindings removes the findings that were known before a rewrite began, and all of whose offsets it has written.
-// Unmasked rows are repaired once all rows follow the configuration.
-func (a *executor) endFindings(ctx context.Context, sink string, known standing.State, result *Result, accepted change.Problems) error {
+// endFindings removes the findings that precede a rewrite, and all of whose offsets it has written. known is the state when
+// the rewrite began. Unmasked rows are repaired once all rows follow the configuration.
+func (a *executor) endFindings(ctx context.Context, sink string, known standing.State, began time.Time, result *Result, accepted change.Problems) error {
+	current, err := a.Config.Findings(a.Bucket).Load(ctx)
+	if err != nil {
+		return err
+	}
+	known = current.Preceding(known, began)
 	k, rewritten := a.sink(sink), result.rewritten(accepted)
 	repaired := slices.DeleteFunc(known.Repairable(sink), func(f change.Finding) bool {
 		return a.facts.Raw == nil || !a.facts.Repairs(k, rewritten, f)
