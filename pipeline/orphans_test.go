@@ -246,7 +246,7 @@ func TestAStandaloneNodeReportsTheBacklogOfAQuietNeighbor(t *testing.T) {
 			st := new(pipeline.Merger).Merge(time.Now(), []pipeline.NodeStatus{{Node: "new", Status: stream.Status()}}, true)
 			k := st.Sinks[0]
 			explained := len(k.Warnings) == 1 && strings.Contains(k.Warnings[0], bills.String()+" of node dead")
-			if k.Behind != 10 || !explained || st.Verdict.Level != "warn" {
+			if k.Behind != 10 || !k.Through.IsZero() || !explained || st.Verdict.Level != "warn" {
 				s.Errorf("after %v: %d behind, warnings %q, verdict %+v", wait, k.Behind, k.Warnings, st.Verdict)
 			}
 		}

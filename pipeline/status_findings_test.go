@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -25,5 +26,16 @@ func TestUninformedNodeDoesNotHideDamage(t *testing.T) {
 	}
 	if b, a := k.Tables.Listed[0], k.Tables.Listed[1]; b.Name != "b" || !b.Damaged || !b.Through.IsZero() || a.Damaged || !a.Through.Equal(now) {
 		t.Errorf("the tables are %+v", k.Tables.Listed)
+	}
+}
+
+func TestRestartedStreamReportsItsFindingsBeforeItIsOpen(t *testing.T) {
+	cfg := &Config{Name: "s", Sinks: []SinkConfig{{Name: "db"}}}
+	opt := Options{Log: slog.New(slog.DiscardHandler)}
+	earlier, restarted := New(cfg, opt), New(cfg, opt)
+	earlier.inherited = map[string][]Finding{"db": {{Class: change.Damage, Sink: "db", Text: "sink db is damaged", Remedy: "repair it"}}}
+	restarted.Inherit(earlier)
+	if v := restarted.Status().Verdict; v.Level != bad || !strings.HasPrefix(v.Text, "sink db is damaged; repair it; ") {
+		t.Errorf("the verdict is %+v", v)
 	}
 }
