@@ -276,6 +276,27 @@ func TestAStandaloneNodeReportsNoBacklogOfAWorkingNeighbor(t *testing.T) {
 	})
 }
 
+func TestAStandaloneNodeSoonSeesThatANeighborHasCommitted(t *testing.T) {
+	onSites(t, "bucket", func(s *site) {
+		s.logs = map[record.Partition]record.Span{orders: {}}
+		a := s.start("a")
+		epoch, _, err := a.Assign(s.Context(), orders, 0)
+		s.must(err)
+		s.table.Fault(func(context.Context, string) error { return errors.New("unreachable") })
+		a.Poll(orders, epoch, 0, 10)
+		_, b := s.startStream("b")
+		time.Sleep(130 * time.Second) // the next regular check is two minutes later
+		if k := b.Status().Sinks[0]; k.Behind != 10 {
+			s.Errorf("during the outage: %d behind, warnings %q", k.Behind, k.Warnings)
+		}
+		s.table.Fault(nil)
+		time.Sleep(time.Minute)
+		if k := b.Status().Sinks[0]; k.Behind > 0 || len(k.Warnings) > 0 || len(s.table.Rows(orders)) != 9 {
+			s.Errorf("after the outage: %d behind, warnings %q", k.Behind, k.Warnings)
+		}
+	})
+}
+
 func TestTheBacklogOfADeletedTopicIsSoonWritten(t *testing.T) {
 	onSites(t, "bucket", func(s *site) {
 		a := s.start("a")

@@ -119,6 +119,7 @@ func (w *Watcher) Run(ctx context.Context, intake Intake, moved func()) {
 			continue
 		case <-unread.C:
 			r.followSource(ctx)
+			r.reviewStranded(ctx)
 			continue
 		case <-changed:
 			changed, pause = w.opt.Peers.Changed(), firstPause
@@ -179,7 +180,8 @@ func (r *run) round(ctx context.Context) (err error) {
 	}
 	holders, _ := r.opt.Raw.Holders()
 	r.noteUnattended(holders)
-	if due := r.findStranded(ctx, holders); len(due) > 0 {
+	r.findStranded(ctx, holders)
+	if due := r.inherited(ctx); len(due) > 0 {
 		err = errors.Join(err, r.adopt(ctx, due))
 	}
 	return err
@@ -225,7 +227,8 @@ func (r *run) look(ctx context.Context, began time.Time, changed <-chan struct{}
 		r.moved()
 	}
 	due, err := r.orphans(ctx, holders)
-	due = append(due, r.findStranded(ctx, holders)...)
+	r.findStranded(ctx, holders)
+	due = append(due, r.inherited(ctx)...)
 	abandoned := map[record.Partition]bool{}
 	if r.opt.Ingest {
 		err = errors.Join(err, r.adopt(ctx, due), r.takeBack(ctx))

@@ -79,8 +79,8 @@ func (w *Watcher) noted(ctx context.Context, l *lane.Lane, p record.Partition) (
 type Stranded struct {
 	Partition record.Partition
 	Node      string           // of its owner
-	Lacking   map[string]int64 // offsets by sink; nil if Err is set
-	Err       error            // why they could not be counted
+	Lacking   map[string]int64 // offsets by sink
+	Err       error            // why they could not be checked
 }
 
 // Stranded lists the stranded partitions in order. It does no I/O, and needs Options.Readable.
@@ -101,14 +101,14 @@ func (w *Watcher) Stranded() []Stranded {
 // neighbor is what a standalone node knows about a partition of another node.
 type neighbor struct {
 	pulse
-	written bool // the sinks had all of its records at this pulse
+	lacking map[string]int64 // as counted at this pulse; nil if it was not
 }
 
-// findStranded counts the backlog of the partitions that a standalone node leaves to a quiet owner. It returns the holders
-// of those that are to be adopted: no node needs them for reading, and they were claimed before this process started.
-func (r *run) findStranded(ctx context.Context, holders []raw.Holder) (due []raw.Holder) {
+// findStranded counts the backlog of the partitions that a standalone node leaves to a quiet owner. An owner notes each
+// commit in raw, so a count holds until the pulse changes.
+func (r *run) findStranded(ctx context.Context, holders []raw.Holder) {
 	if r.opt.Readable == nil {
-		return nil
+		return
 	}
 	var stranded []Stranded
 	before := r.neighbors
@@ -117,34 +117,47 @@ func (r *run) findStranded(ctx context.Context, holders []raw.Holder) (due []raw
 		if h.Ours || r.judge.decide(h) != leave {
 			continue
 		}
-		if n, ok := before[h]; ok && time.Since(n.since) < quietFor { // another reading could not show it as quiet
+		n, known := before[h]
+		if known && time.Since(n.since) < quietFor { // another reading could not show it as quiet
 			r.neighbors[h] = n
 			continue
 		}
-		now, err := r.pulse(ctx, h, before[h].pulse)
-		n := neighbor{pulse: now, written: before[h].written && now == before[h].pulse}
-		if !n.written && time.Since(now.since) >= quietFor {
-			s := Stranded{Partition: h.Partition, Node: h.Node, Err: err}
-			if err == nil {
-				s.Lacking, s.Err = r.Lacking(ctx, h.Partition)
-			}
-			n.written = s.Err == nil && len(s.Lacking) == 0
-			if !n.written {
-				stranded = append(stranded, s)
-			}
-			if len(s.Lacking) > 0 && r.judge.predates(h) {
-				due = append(due, h)
-			}
+		now, err := r.pulse(ctx, h, n.pulse)
+		if now != n.pulse {
+			n = neighbor{pulse: now}
+		} else if n.lacking == nil && err == nil {
+			n.lacking, err = r.Lacking(ctx, h.Partition)
 		}
 		r.neighbors[h] = n
-	}
-	if len(due) > 0 {
-		readable := r.opt.Readable(ctx)
-		due = slices.DeleteFunc(due, func(h raw.Holder) bool { return readable(h.Partition) })
+		if err != nil || len(n.lacking) > 0 {
+			stranded = append(stranded, Stranded{Partition: h.Partition, Node: h.Node, Lacking: n.lacking, Err: err})
+		}
 	}
 	slices.SortFunc(stranded, func(a, b Stranded) int { return a.Partition.Compare(b.Partition) })
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.stranded = stranded
-	return due
+}
+
+// inherited returns the holders of the stranded partitions that are to be adopted: no node needs them for reading, and
+// they were claimed before this process started.
+func (r *run) inherited(ctx context.Context) (due []raw.Holder) {
+	for h, n := range r.neighbors {
+		if len(n.lacking) > 0 && r.judge.predates(h) {
+			due = append(due, h)
+		}
+	}
+	if len(due) == 0 {
+		return nil
+	}
+	readable := r.opt.Readable(ctx)
+	return slices.DeleteFunc(due, func(h raw.Holder) bool { return readable(h.Partition) })
+}
+
+// reviewStranded ends the report about an owner that has stored something since, as one does that only waited for its roll age.
+func (r *run) reviewStranded(ctx context.Context) {
+	if len(r.stranded) > 0 {
+		holders, _ := r.opt.Raw.Holders()
+		r.findStranded(ctx, holders)
+	}
 }
