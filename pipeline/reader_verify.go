@@ -59,25 +59,28 @@ func (s *RawReader) verify(ctx context.Context, o audit.Options) (v verification
 		after, entry, v.unstored = before.After(check), nil, check.Found
 	}
 	note("the findings were not stored, so `twgd apply` does not know them; audit again with write access to raw", errors.Join(failure, s.storeRawDamage(ctx, a)))
-	a.Amend(after, s.Config.DisplayName())
+	var markers gaps.State
+	var unlisted error
+	if store := s.Config.gapStore(s.Bucket); store != nil && o.Budget == 0 { // background audits accept lost records
+		markers, unlisted = store.Load(ctx)
+	}
+	a.Amend(after, markers, s.Config.DisplayName())
 	if unread != nil && failure != nil {
 		a.Unchecked(termtext.Line(unread.Error()))
+	} else if unlisted != nil {
+		a.Unchecked(termtext.Line(unlisted.Error()))
 	}
 	if o.Budget > 0 {
 		return v, nil
 	}
 	audited := slices.DeleteFunc(after.Open(), func(f change.Finding) bool { return slices.Contains(o.SkipSinks, f.Sink) })
 	note("a damaged table still shows a time through which it is complete", s.withdrawTimes(ctx, audited))
-	note("the verdict was not stored, so the status does not show it", s.recordVerdicts(ctx, a, after, entry))
+	note("the verdict was not stored, so the status does not show it", s.recordVerdicts(ctx, a, after, markers, entry))
 	return v, nil
 }
 
 // recordVerdicts stores those of a command, given the state that follows it. entry is as in verdicts.Verdict.
-func (s *RawReader) recordVerdicts(ctx context.Context, a findings.Audit, after standing.State, entry *int64) error {
-	var markers gaps.State
-	if store := s.Config.gapStore(s.Bucket); store != nil && len(a.Report.Findings) > 0 {
-		markers, _ = store.Load(ctx) // without them, the failure lasts until an audit passes
-	}
+func (s *RawReader) recordVerdicts(ctx context.Context, a findings.Audit, after standing.State, markers gaps.State, entry *int64) error {
 	results := s.Config.auditResults(a)
 	for i := range results {
 		results[i].Entry, results[i].Explained = entry, a.Explained(results[i].Sink, after, markers)

@@ -74,7 +74,9 @@ type rebuilder struct {
 	unmaskable  string          // why reachOldRows has not masked the rows older than raw, if it has tried
 	maskedRows  int64           // the number of those rows, if it has given the job a mask
 	lostRows    rebuild.Offsets // older than raw, whose loss the job has recorded
-	result      Result
+	// lossAccepted means that the findings and markers of lost rows are accepted. Until then, the counts that show the loss must stay.
+	lossAccepted bool
+	result       Result
 }
 
 func (s *Reader) newRebuilder(ctx context.Context, sink string, q Request, readOnly bool) (r *rebuilder, err error) {

@@ -333,7 +333,9 @@ func (r *rebuilder) acceptLostRows(ctx context.Context) error {
 	for p, offsets := range r.lostRows { // some have only a marker
 		accepted = append(accepted, aboutOldRows(change.OldRowsMissing, r.sink.Name, p, hull(offsets)))
 	}
-	return r.AcceptMarkers(ctx, accepted)
+	err = r.AcceptMarkers(ctx, accepted)
+	r.lossAccepted = err == nil
+	return err
 }
 
 // AcceptMarkers accepts the gap markers that stand for the same loss as some accepted findings.

@@ -304,7 +304,7 @@ func (r *rebuilder) noteRewrite(ctx context.Context, running bool) error {
 		rewrite.Tables = r.job.Goal.Partitions
 	}
 	for _, done := range r.result.Sinks {
-		rewrite.Lossy = rewrite.Lossy || r.acceptsLoss() || len(done.Discarded) > 0
+		rewrite.Lossy = rewrite.Lossy || r.lossAccepted || len(done.Discarded) > 0
 	}
 	return r.proofs().NoteRewrite(ctx, r.sink.Name, rewrite)
 }

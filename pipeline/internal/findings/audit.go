@@ -136,8 +136,8 @@ func (a Audit) Disproves(f change.Finding) bool {
 }
 
 // Amend makes the report agree with the state that follows the audit. Findings that a user has accepted become notes, and
-// open ones that the audit has neither found nor disproved are repeated.
-func (a Audit) Amend(state standing.State, stream string) {
+// open ones that the audit has neither found nor disproved are repeated. So are the open markers of losses that it has not seen.
+func (a Audit) Amend(state standing.State, markers gaps.State, stream string) {
 	r := a.Report
 	type subject struct{ kind, sink, topic string }
 	reported := map[subject]bool{}
@@ -152,6 +152,9 @@ func (a Audit) Amend(state standing.State, stream string) {
 			r.Notes = append(r.Notes, f.Text)
 			return true
 		}
+		if f.Kind == rejects.Expired || f.Kind == change.OldRowsMissing { // these losses have markers too
+			reported[subject{change.Gap, f.Sink, f.Topic}] = true
+		}
 		if f.Kind == "sink" || f.Kind == change.Unreadable { // an inspection calls the same damage unsound
 			reported[subject{change.Unsound, f.Sink, f.Topic}] = true
 		}
@@ -159,7 +162,11 @@ func (a Audit) Amend(state standing.State, stream string) {
 	})
 	var order []subject
 	groups := map[subject]List{}
-	for _, f := range state.Open() {
+	open := state.Open()
+	if !a.Options.Rules.AcceptGaps {
+		open = append(open, ofMarkers(markers.Open)...)
+	}
+	for _, f := range open {
 		about := subject{f.Kind, f.Sink, f.Topic}
 		if reported[about] || f.Sink != "" && a.verdictOf(f.Sink) == nil {
 			continue

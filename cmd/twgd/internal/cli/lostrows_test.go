@@ -123,6 +123,21 @@ func TestPartialRebuildWithAllowedLossAcceptsTheLostRowsOfAReplica_Slow(t *testi
 	})
 }
 
+func TestAuditFailsForLostRowsThatWereNeverCounted_Slow(t *testing.T) {
+	forEachLake(t, nil, func(l *damageLab) {
+		l.expireRaw()
+		l.must(os.RemoveAll(l.dir + "/raw/s/_audit/counts"))
+		dropTable(l)
+		l.twgd("run", "--once", "-c", l.file)
+		l.run(exit.Done, "plan", "records are lost")
+
+		l.run(exit.Audit, "audit --values", "records are lost", "accept-gaps -c "+l.file+" --stream s --topic "+hit)
+		l.run(exit.Done, "audit --values --accept-gaps")
+		l.run(exit.Done, "raw accept-gaps --stream s --topic "+hit)
+		l.run(exit.Done, "audit --values --strict")
+	})
+}
+
 func TestDroppedReplicaWithoutOldRowsIsSoundAfterItsRepair_Slow(t *testing.T) {
 	startsLate := func(l *damageLab) { // raw begins after offset 0, and has deleted nothing
 		l.raw = ", retain: 30d"
