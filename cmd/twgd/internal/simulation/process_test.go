@@ -20,6 +20,7 @@ import (
 // instead. It is safe for concurrent use.
 type process struct {
 	name      string
+	started   time.Time
 	host      *rpctest.Host
 	catalog   *restCatalog
 	ctx       context.Context // carries its network and its buckets
@@ -47,7 +48,7 @@ func (w *world) newProcess(name string, host *rpctest.Host) *process {
 }
 
 func newProcess(name string, host *rpctest.Host, s *store, catalog *restCatalog) *process {
-	p := &process{name: name, host: host, catalog: catalog}
+	p := &process{name: name, started: time.Now(), host: host, catalog: catalog}
 	ctx := objstore.WithOpener(vnet.With(context.Background(), p), func(location *url.URL) objstore.Bucket {
 		return &handle{store: s, process: p, prefix: strings.TrimPrefix(strings.Trim(location.Path, "/")+"/", "/")}
 	})

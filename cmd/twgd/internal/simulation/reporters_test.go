@@ -20,6 +20,8 @@ import (
 const (
 	// learningTime is how long a node may take to learn of a finding, while it can read the log. It polls every 30 s.
 	learningTime = 40 * time.Second
+	// startingTime is how long a new process may take to read the log for the first time.
+	startingTime = 5 * time.Second
 	// withdrawalTime is how long a table may keep its stored time, while there is no fault. It adds a round of the keeper.
 	withdrawalTime = learningTime + 40*time.Second
 )
@@ -98,7 +100,7 @@ func (w *world) verifyReports() (compared int) {
 		node, asked := m.node, time.Now()
 		due := maps.Clone(w.log.open)
 		maps.DeleteFunc(due, func(_ finding, stored time.Time) bool { return asked.Sub(stored) < learningTime })
-		if node == nil || m.suspended || len(due) == 0 {
+		if node == nil || m.suspended || len(due) == 0 || asked.Sub(node.started) < startingTime {
 			continue
 		}
 		r, answered := w.ask(m)
