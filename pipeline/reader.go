@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/audit"
 	"github.com/stream-arrow/twgd/pipeline/internal/earlier"
 	"github.com/stream-arrow/twgd/pipeline/internal/mirror"
+	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
 	"github.com/stream-arrow/twgd/pipeline/internal/relay"
 	"github.com/stream-arrow/twgd/pipeline/internal/sourcestore"
 	"github.com/stream-arrow/twgd/pipeline/internal/unresolved"
@@ -141,10 +143,14 @@ func (s *RawReader) Audit(ctx context.Context, o audit.Options) (_ audit.Report,
 		}
 		defer sink.Close()
 		pending := stored.EditOf(k).Pending()
+		var unfinished []string
+		if pending {
+			unfinished, _ = rebuild.Unfinished(ctx, s.Bucket, s.Config.Name) // after an error, differences stay findings
+		}
 		o.Sinks = append(o.Sinks, audit.Sink{Name: c.Name, Deadline: time.Duration(c.Deadline), Sink: sink,
 			Ranges: s.Config.ranges(s.Bucket, s.Raw, sink, c.Name), WriteOnly: sink.Traits().WriteOnly, Table: table,
 			ExpectRowsFor: time.Duration(c.ExpectRowsFor), Retain: ability.RowRetention(c.Options),
-			Settings: k.Settings.Digest(), Edited: k.Kept || pending, AwaitsApply: pending})
+			Settings: k.Settings.Digest(), Edited: k.Kept || pending, AwaitsApply: pending, HalfEdited: slices.Contains(unfinished, c.Name)})
 	}
 	report, err := audit.Run(ctx, o)
 	for _, k := range o.Sinks {

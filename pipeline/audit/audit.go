@@ -65,6 +65,7 @@ type Sink struct {
 	Settings      string        // identifies all that determines its rows; another value invalidates the checkpoint
 	Edited        bool          // it has rows that were written with other settings
 	AwaitsApply   bool          // and an apply has yet to rewrite them
+	HalfEdited    bool          // and it has begun, so that the recorded queries are ahead of some rows
 }
 
 // Options configures the audit of one stream.
@@ -423,7 +424,7 @@ func (a *auditor) askSinks(ctx context.Context) {
 	for i, s := range a.Sinks {
 		a.Progress("connecting to sink " + s.Name)
 		f := SinkFacts{Name: s.Name, Files: s.Ranges != nil, WriteOnly: s.WriteOnly, Derived: s.Table != nil,
-			edited: s.Edited, awaitsApply: s.AwaitsApply, soundAtFirst: a.first != nil && !a.suspect(i)}
+			edited: s.Edited, awaitsApply: s.AwaitsApply, halfEdited: s.HalfEdited, soundAtFirst: a.first != nil && !a.suspect(i)}
 		if s.Table != nil {
 			f.tap = s.Table.Tap
 		}

@@ -104,6 +104,8 @@ func (j *judge) harmlessCause(f Finding) string {
 	case !mayPass(f):
 	case s.rewriting:
 		return "the sink is being rewritten, so audit again when `twgd apply` has finished"
+	case s.halfEdited && slices.Contains([]string{"value", "rows_missing", "rows_extra", "rows_stale"}, f.Kind):
+		return "the rewrite for an edit has not finished, so run `twgd apply` and audit again"
 	case j.facts.erasing && slices.Contains([]string{"rows_missing", "rows_extra", "uncounted", oldRowsMissing}, f.Kind):
 		return "a forget request is in progress, so audit again when it has finished"
 	case s.soundAtFirst:

@@ -122,6 +122,7 @@ type SinkFacts struct {
 	denied       bool // it has refused access
 	edited       bool // as in Sink
 	awaitsApply  bool // likewise
+	halfEdited   bool // likewise
 	damaged      bool // Refuse is due to a loss that no apply corrects
 	rewriting    bool // a rebuild has run during the audit
 	soundAtFirst bool // this is a second look, for another sink

@@ -161,6 +161,16 @@ func TestPassingDifferenceIsNoFinding(t *testing.T) {
 	h.wants("gone at the second look", "accounted", 100, 100)
 }
 
+func TestRowsThatAnInterruptedEditHasNotReachedAreNoDamage(t *testing.T) {
+	h := newHistory(t, 100)
+	h.lacks = set(5, 6)
+	h.rewrite(proof.Rewrite{Running: true})
+	h.opt.Sinks[0].HalfEdited = true
+	prints(t, h.wants("after a killed apply", "incomplete", 100, 99), "run `twgd apply` and audit again")
+	h.opt.Sinks[0].HalfEdited = false
+	h.wants("after the next one", "unaccounted; rows_missing [5, 6)", 100, 99)
+}
+
 func TestShareIncludesWhatASinkHasNotWritten(t *testing.T) {
 	h := newHistory(t, 100)
 	h.opt.Budget = time.Hour

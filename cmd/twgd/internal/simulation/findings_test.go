@@ -3,10 +3,8 @@ package simulation
 import (
 	"encoding/json"
 	"fmt"
-	"path"
 	"regexp"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -30,36 +28,23 @@ func (f finding) includes(topic string) bool { return f.Topic == "" || topic == 
 // followsLateCommit reports whether a process has stored the finding because its own commit may have come after an apply.
 func (f finding) followsLateCommit() bool { return f.Detector == "apply" }
 
-// mayFollowAnEdit reports whether rows that were written with an earlier query can cause a finding.
-func (f finding) mayFollowAnEdit() bool {
-	return slices.Contains([]string{"value", "rows_missing", "rows_extra", "rows_stale"}, f.Kind)
-}
-
 // logEntry is an entry of a stream's log of findings, as the store has received it.
 type logEntry struct {
 	stream string
 	body   []byte
 	stored time.Time
 	writer *process
-	// halfEdited has the sinks whose rewrite had begun and not ended. Some of their rows differ from the recorded query.
-	halfEdited []string
 }
 
 var logEntryKey = regexp.MustCompile(`^raw/(\w+)/_standing/\d+\.json$`)
 
 // noteCreation keeps an object if it is an entry of a log of findings.
 func (s *store) noteCreation(p *process, key string, body []byte) {
-	match := logEntryKey.FindStringSubmatch(key)
-	if match == nil {
-		return
+	if match := logEntryKey.FindStringSubmatch(key); match != nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.logEntries = append(s.logEntries, logEntry{match[1], slices.Clone(body), time.Now(), p})
 	}
-	e := logEntry{stream: match[1], body: slices.Clone(body), stored: time.Now(), writer: p}
-	for _, progress := range s.list("raw/" + e.stream + "/_rebuild/sinks/") {
-		e.halfEdited = append(e.halfEdited, strings.TrimSuffix(path.Base(progress.Key), ".json"))
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.logEntries = append(s.logEntries, e)
 }
 
 // takeLogEntries returns the entries since the last call.
@@ -151,8 +136,7 @@ func (w *world) readLogEntry(e logEntry) *violation {
 		}
 		isNew := f.Entry == w.log.entries[e.stream]
 		wasDelayed := f.followsLateCommit() && e.writer.disturbed.Load()
-		isHalfEdited := w.applied < w.latest() && slices.Contains(e.halfEdited, f.Sink) && f.mayFollowAnEdit()
-		if isNew && !wasDelayed && !isHalfEdited && !w.explains(f.finding, f.At, e.stored) {
+		if isNew && !wasDelayed && !w.explains(f.finding, f.At, e.stored) {
 			return &violation{falseFinding, fmt.Sprintf("%s has stored %+v, which no accident explains", e.writer.name, f.finding)}
 		}
 	}
