@@ -21,7 +21,7 @@ func (l *Lane) Fill(p record.Partition, raw record.Span) {
 	c.overtake()
 	l.mu.assigned = true
 	needsCoverage := l.opt.Ranges != nil || l.InOrder() || l.opt.Admit != nil || l.opt.Reconcile != nil
-	l.mu.progress[p] = newProgress(p, raw, l.independentTable(p.Topic), needsCoverage)
+	l.mu.progress[p] = newProgress(raw, l.independentTable(p.Topic), needsCoverage)
 	wake(l.wake)
 }
 

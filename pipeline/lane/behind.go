@@ -73,7 +73,7 @@ func (l *Lane) addBacklog(b *Behind, p record.Partition, now time.Time) (skipped
 	for _, m := range missing {
 		b.Records += m.Len()
 	}
-	skipped = g.damage.passed.Len()
+	skipped = g.skipped().Len()
 	b.Lags = b.Lags || g.behind || missing[0].From < g.from || skipped > 0
 	if g.fault != "" && (b.fault == "" || g.fault < b.fault) {
 		b.fault = g.fault

@@ -28,7 +28,10 @@ func (l *Lane) passOver(p record.Partition, g *progress, at record.Span, err err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	d, now := &g.damage, time.Now()
+	if g.damage == nil {
+		g.damage = new(damage)
+	}
+	d, now := g.damage, time.Now()
 	if d.since.IsZero() {
 		d.since = now
 	}
@@ -50,6 +53,9 @@ const damageAdvice = "; the sink cannot skip offsets, so restore the corrupt fil
 
 // isBlockedByDamage reports whether the reader has been unable to read a partition's backlog for the deadline.
 func (l *Lane) isBlockedByDamage(g *progress) bool {
+	if g.damage == nil {
+		return false
+	}
 	since := g.damage.since
 	return !since.IsZero() && time.Since(since) >= l.Deadline() && g.behind && g.fault != ""
 }
@@ -67,7 +73,19 @@ func (l *Lane) blockedByDamage() (reason string, since time.Time) {
 // unread returns what the reader has to fetch of p. The mutex is held.
 func (l *Lane) unread(p record.Partition, g *progress) []record.Span {
 	gaps := l.gaps(p, record.Span{From: g.from, To: g.raw.To})
-	return outside(outside(gaps, g.damage.passed), g.wait.parked)
+	gaps = outside(gaps, g.skipped())
+	if g.wait != nil {
+		gaps = outside(gaps, g.wait.parked)
+	}
+	return gaps
+}
+
+// skipped returns the corrupt offsets that the reader passes over.
+func (g *progress) skipped() record.SpanSet {
+	if g.damage == nil {
+		return record.SpanSet{}
+	}
+	return g.damage.passed
 }
 
 // outside returns the parts of spans that are not in a set.

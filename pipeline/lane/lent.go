@@ -51,9 +51,12 @@ func (l *Lane) skipIfLent(ctx context.Context, p record.Partition, g *progress, 
 	held := l.opt.Lent(ctx, p)
 	now := time.Now()
 	l.mu.Lock()
-	before := g.loan
+	if g.loan == nil {
+		g.loan = new(loan)
+	}
+	before := *g.loan
 	g.loan.observe(held, next, now)
-	after := g.loan
+	after := *g.loan
 	if after.active() {
 		g.retry.until = now.Add(loanPoll)
 	}

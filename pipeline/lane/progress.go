@@ -13,8 +13,8 @@ import (
 // Invariant: while behind is false and the coverage is known, each offset in [from, raw.To) is covered, pending,
 // parked, or skipped because raw is corrupt there.
 type progress struct {
-	table *table // nil unless the sink's tables are independent
-	ids   *IDs
+	table *table    // nil unless the sink's tables are independent
+	ids   *IDs      // of the batches of Put; nil before the first
 	begun time.Time // when the lane began to fill the partition
 
 	raw   record.Span // the offsets in raw
@@ -23,7 +23,6 @@ type progress struct {
 	marks marks
 
 	overdue int64 // the end of the last backlog that was older than the deadline
-	loan    loan
 
 	// behind means that there is a backlog. The reader fetches it, and no batch is taken from memory meanwhile.
 	behind bool
@@ -35,14 +34,17 @@ type progress struct {
 	retry   retryDelay // delays the reader after a fault that concerns this partition
 	refused bool       // a load that the sink did not take was discarded
 	fault   string     // why raw cannot be read
-	damage  damage
-	wait    wait
+
+	// These are rare, and nil otherwise, because a node keeps this struct for each partition of each deleted topic.
+	loan   *loan
+	damage *damage
+	wait   *wait
 }
 
 // newProgress returns the state of a newly assigned partition. With needsCoverage, no batch is taken until the
 // coverage is known.
-func newProgress(p record.Partition, raw record.Span, t *table, needsCoverage bool) *progress {
-	return &progress{table: t, raw: raw, taken: raw.To, from: raw.From, behind: needsCoverage, ids: NewIDs(p), retry: newRetryDelay(), begun: time.Now()}
+func newProgress(raw record.Span, t *table, needsCoverage bool) *progress {
+	return &progress{table: t, raw: raw, taken: raw.To, from: raw.From, behind: needsCoverage, retry: newRetryDelay(), begun: time.Now()}
 }
 
 // extend notes that raw has stored s. It returns false if s does not follow the offsets that the lane knew of. The
@@ -84,7 +86,7 @@ func (l *Lane) review(p record.Partition) {
 		return
 	}
 	g.behind, g.refused, g.file = false, false, record.Span{}
-	g.loan = loan{}
+	g.loan = nil
 }
 
 // fallBehind leaves p to the reader. The mutex is held.

@@ -28,6 +28,9 @@ func (l *Lane) Put(ctx context.Context, b *record.Batch) (next int64, taken bool
 		if b.First < g.raw.To {
 			return g.raw.To, false, nil
 		}
+		if g.ids == nil {
+			g.ids = NewIDs(b.Partition)
+		}
 		o := NewOffered(b, time.Now(), g.ids)
 		if l.coverageOf(b.Partition).known && !g.behind && !g.table.suspended() && (l.room(b.Bytes) || l.fits(o)) {
 			l.extend(b.Partition, g, b.Span(), o.Stored)

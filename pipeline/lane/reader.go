@@ -94,7 +94,7 @@ func (l *Lane) endTurn(ctx context.Context, p record.Partition, g *progress, err
 		g.retry.failed(time.Now())
 		err = nil
 	}
-	if g.damage.passed.Len() == 0 {
+	if g.skipped().Len() == 0 {
 		g.fault = ""
 	}
 	if err != nil {
@@ -122,6 +122,7 @@ type section struct {
 	file   record.Span // the reserved file that the span is a part of; empty if none
 	era    int
 	stored time.Time // when raw stored the first offset; zero if unknown
+	ids    *IDs
 }
 
 // catchUp fetches the next section of a partition.
@@ -136,6 +137,7 @@ func (l *Lane) catchUp(ctx context.Context, p record.Partition, g *progress) err
 			return fmt.Errorf("reading the duplicate log for %v: %w", s.span, err)
 		}
 	}
+	s.ids = NewIDs(p)
 	at := s.span.From
 	err = l.read(ctx, p, s.span, !s.file.Empty(), func(b *record.Batch) error {
 		if b.First != at {
@@ -162,7 +164,9 @@ func (l *Lane) catchUp(ctx context.Context, p record.Partition, g *progress) err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	g.damage.since, g.damage.step = time.Time{}, 0
+	if g.damage != nil {
+		g.damage.since, g.damage.step = time.Time{}, 0
+	}
 	return nil
 }
 
@@ -361,7 +365,7 @@ func (l *Lane) queueBlock(ctx context.Context, g *progress, s section, b *record
 	l.charge(left)
 	defer func() { l.charge(-left) }()
 	for piece := range b.Retain().Pieces(max(l.readAhead()/2, 1), 0) {
-		o := NewOffered(piece, time.Time{}, g.ids)
+		o := NewOffered(piece, time.Time{}, s.ids)
 		o.file, o.since = s.file, s.stored
 		o.leaveOut(leave)
 		err := l.await(ctx, b.Partition, g, s.era, func() bool { return l.pull(g, o) })

@@ -61,6 +61,9 @@ func (l *Lane) park(r sinks.Receipt, now time.Time, took time.Duration) {
 	defer l.mu.Unlock()
 	for p, more := range r.Waiting {
 		if g := l.mu.progress[p]; g != nil {
+			if g.wait == nil {
+				g.wait = new(wait)
+			}
 			g.wait.add(more, l.coverageOf(p).set, now, took)
 			l.mu.parked[p] = true
 		}
@@ -73,7 +76,7 @@ func (l *Lane) park(r sinks.Receipt, now time.Time, took time.Duration) {
 func (l *Lane) unpark(now, latest time.Time) time.Time {
 	for p := range l.mu.parked {
 		switch g := l.mu.progress[p]; {
-		case g == nil:
+		case g == nil || g.wait == nil:
 			delete(l.mu.parked, p)
 		case now.Before(g.wait.until):
 			if g.wait.until.Before(latest) {
@@ -92,11 +95,11 @@ func (l *Lane) unpark(now, latest time.Time) time.Time {
 func (l *Lane) longestWaiting(now time.Time) (reason string, since time.Time) {
 	since = now.Add(-waitShown)
 	for p, g := range l.mu.progress {
-		if w := &g.wait; w.offsets.Len() > 0 && w.since.Before(since) {
+		if w := g.wait; w != nil && w.offsets.Len() > 0 && w.since.Before(since) {
 			if left := w.offsets.Difference(l.coverageOf(p).set).Within(g.raw); left.Len() > 0 {
 				reason, since = l.describeWait(p, sinks.Wait{Offsets: left, Cause: w.cause}).Error(), w.since
 			} else if w.parked.Len() == 0 {
-				*w = wait{}
+				g.wait = nil
 			}
 		}
 	}

@@ -74,7 +74,8 @@ func (v *view) own(w writer) *ownVersion {
 		return &ownVersion{writer: w}
 	}
 	stored := v.state.Times[v.sink.shared.TimeKey()]
-	return &ownVersion{w, complete.Version{Exists: true, Stored: complete.Parse(stored), Withdrawn: stored == complete.Unknown, Coverage: v.offsets.coverage(w)}}
+	return &ownVersion{w, complete.Version{Exists: true, Stored: complete.Parse(stored), Withdrawn: stored == complete.Unknown,
+		Coverage: complete.NewCompact(v.offsets.coverage(w))}}
 }
 
 // report passes the version that was seen last to the watcher, if there is one. The caller holds the turn.

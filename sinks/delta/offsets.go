@@ -211,7 +211,7 @@ func (o offsets) hasTwin(_ context.Context, p record.Partition, within record.Sp
 
 // round lets one look at the log serve a lane that asks about all of its partitions in turn.
 type round struct {
-	coverage complete.Coverage
+	coverage complete.Compact[record.SpanSet]
 	expires  time.Time
 	asked    map[record.Partition]bool
 }
@@ -219,7 +219,7 @@ type round struct {
 const roundAge = time.Second
 
 // beginRound returns a new round, which is freed when it expires. The caller holds the turn.
-func (t *table) beginRound(coverage complete.Coverage) *round {
+func (t *table) beginRound(coverage complete.Compact[record.SpanSet]) *round {
 	r := &round{coverage, time.Now().Add(roundAge), map[record.Partition]bool{}}
 	t.asked.Store(r)
 	time.AfterFunc(roundAge, func() { t.asked.CompareAndSwap(r, nil) })
@@ -242,7 +242,7 @@ func (s *Sink) Coverage(ctx context.Context, p record.Partition) (set record.Spa
 			r = t.beginRound(current.Coverage)
 		}
 		r.asked[p] = true
-		set = r.coverage[p].Clone()
+		set = r.coverage.Of(p).Clone()
 		return nil
 	})
 	return set, lakehouse.Failure(t, "read the coverage of", err)

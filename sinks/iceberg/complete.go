@@ -37,7 +37,7 @@ func (v *view) storedTime() time.Time {
 // completeness describes the version, given its coverage.
 func (v *view) completeness(coverage complete.Coverage) complete.Version {
 	stored := v.inheritedTimes()[v.sink.shared.TimeKey()]
-	return complete.Version{Exists: true, Stored: complete.Parse(stored), Withdrawn: stored == complete.Unknown, Coverage: coverage}
+	return complete.Version{Exists: true, Stored: complete.Parse(stored), Withdrawn: stored == complete.Unknown, Coverage: complete.NewCompact(coverage)}
 }
 
 // nextTimes returns the summary entries for a snapshot that states a coverage.

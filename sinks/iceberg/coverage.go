@@ -14,6 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/client/iceberg/snapshots"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/internal/table/complete"
 	"github.com/stream-arrow/twgd/sinks/iceberg/internal/coverage"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
 )
@@ -220,7 +221,7 @@ func (v *view) twinFinder() func(context.Context, record.Partition, record.Span)
 
 // sweep lets one request to the catalog serve a lane that asks about all of its partitions in turn.
 type sweep struct {
-	coverage spans
+	coverage complete.Compact[record.SpanSet]
 	key      string
 	commits  int64
 	expires  time.Time
@@ -241,7 +242,7 @@ func (t *table) covered(ctx context.Context, p record.Partition) (none record.Sp
 	if s != nil && s.key == key && s.commits == t.commits && time.Now().Before(s.expires) && !s.asked[p] {
 		s.asked[p] = true
 		t.mu.Unlock()
-		return s.coverage[p].Clone(), nil
+		return s.coverage.Of(p).Clone(), nil
 	}
 	s = &sweep{key: key, commits: t.commits, asked: map[record.Partition]bool{p: true}}
 	t.mu.Unlock()
@@ -254,7 +255,7 @@ func (t *table) covered(ctx context.Context, p record.Partition) (none record.Sp
 	defer t.mu.Unlock()
 	s.expires, t.sweep = time.Now().Add(sweepAge), s
 	time.AfterFunc(sweepAge, func() { t.endSweep(s) })
-	return s.coverage[p].Clone(), nil
+	return s.coverage.Of(p).Clone(), nil
 }
 
 // endSweep frees a sweep that has expired.

@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"context"
-	"maps"
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/record"
@@ -30,10 +29,10 @@ func (s *Sink) ReadCompleteness(ctx context.Context, partitions []record.Partiti
 
 // StoreCompleteness stores the time of a cut in the table _twg_complete, if the coverage has reached it.
 func (s *Sink) StoreCompleteness(ctx context.Context, cut complete.Cut) error {
-	partitions := slices.Collect(maps.Keys(cut.Needs))
+	partitions := slices.Collect(cut.Needs.Partitions())
 	return s.withTableOf(ctx, "store the complete time of", partitions, func(ss *session, target name) error {
 		v, err := s.readVersion(ctx, ss, target, partitions)
-		if err != nil || !v.Exists || !cut.ReachedBy(v.Coverage) {
+		if err != nil || !v.Exists || !cut.ReachedIn(v) {
 			return err
 		}
 		times := name{target.schema, completeTable}
@@ -112,10 +111,11 @@ func (s *Sink) readVersion(ctx context.Context, ss *session, target name, partit
 		return v, err
 	}
 	covered, err := readCoverage(results[0])
-	v = complete.Version{Exists: true, Coverage: complete.Coverage{}}
+	coverage := complete.Coverage{}
 	for _, p := range partitions {
-		v.Coverage[p] = covered[keyOf(p)]
+		coverage[p] = covered[keyOf(p)]
 	}
+	v = complete.Version{Exists: true, Coverage: complete.NewCompact(coverage)}
 	if len(results) > 1 && len(results[1].Rows) > 0 {
 		v.Stored = complete.Parse(string(results[1].Rows[0][0]))
 	}

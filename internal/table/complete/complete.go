@@ -14,30 +14,39 @@ import (
 // Coverage has the offsets that one sink has committed to a table.
 type Coverage = map[record.Partition]record.SpanSet
 
-// Cut has the offsets that one table must cover to be complete through a time. The zero value is never reached. Its maps
-// do not change.
+// Needs has, for each partition, the span from raw's first offset to the source's end at some time.
+type Needs = Compact[record.Span]
+
+// Cut has the offsets that one table must cover to be complete through a time. The zero value is never reached. Its map
+// does not change.
 type Cut struct {
-	Time time.Time
-	// Needs has, for each partition, the span from raw's first offset to the source's end at Time.
-	Needs map[record.Partition]record.Span
+	Time  time.Time
+	Needs Needs
 	// Excused has the lost offsets that an operator has accepted. The coverage may lack them.
 	Excused Coverage
 }
 
 // Lacks returns the offsets of a partition that keep a table from reaching the cut. They include holes before raw's
 // first offset, which a backup that is older than raw leaves.
-func (c Cut) Lacks(p record.Partition, coverage Coverage) record.SpanSet {
-	need := c.Needs[p]
-	if covered := coverage[p].Spans(); len(covered) > 0 {
-		need.From = min(need.From, covered[0].From)
+func (c Cut) Lacks(p record.Partition, covered record.SpanSet) record.SpanSet {
+	need := c.Needs.Of(p)
+	if spans := covered.Spans(); len(spans) > 0 {
+		need.From = min(need.From, spans[0].From)
 	}
-	return record.NewSpanSet(coverage[p].Missing(need)...).Difference(c.Excused[p])
+	return record.NewSpanSet(covered.Missing(need)...).Difference(c.Excused[p])
 }
 
 // ReachedBy reports whether a table with this coverage is complete through the cut's time.
 func (c Cut) ReachedBy(coverage Coverage) bool {
-	for p := range c.Needs {
-		if c.Lacks(p, coverage).Len() > 0 {
+	return c.reached(func(p record.Partition) record.SpanSet { return coverage[p] })
+}
+
+// ReachedIn is ReachedBy for the coverage of a version.
+func (c Cut) ReachedIn(v Version) bool { return c.reached(v.Coverage.Of) }
+
+func (c Cut) reached(covered func(record.Partition) record.SpanSet) bool {
+	for p := range c.Needs.Partitions() {
+		if c.Lacks(p, covered(p)).Len() > 0 {
 			return false
 		}
 	}

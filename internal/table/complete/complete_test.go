@@ -23,7 +23,7 @@ func TestCutIsReachedOnlyWithoutHoles(t *testing.T) {
 		"an accepted hole before raw":     {covered: []record.Span{{From: 2, To: 5}, {From: 10, To: 20}}, excused: []record.Span{{From: 5, To: 10}}, reached: true},
 		"a hole that is accepted in part": {covered: []record.Span{{From: 2, To: 5}, {From: 10, To: 20}}, excused: []record.Span{{From: 5, To: 9}}},
 	} {
-		cut := Cut{Time: time.Unix(1000, 0), Needs: map[record.Partition]record.Span{p: {From: 10, To: 20}, idle: {From: 7, To: 7}},
+		cut := Cut{Time: time.Unix(1000, 0), Needs: NewCompact(map[record.Partition]record.Span{p: {From: 10, To: 20}, idle: {From: 7, To: 7}}),
 			Excused: Coverage{p: record.NewSpanSet(c.excused...)}}
 		if got := cut.ReachedBy(Coverage{p: record.NewSpanSet(c.covered...)}); got != c.reached {
 			t.Errorf("a table with %s: reached is %v", name, got)
@@ -39,7 +39,7 @@ func TestCommitKeepsTheInheritedTimeUnlessItReachesALaterCut(t *testing.T) {
 		covered        int64
 		want           string
 	}{{early, late, 5, late}, {early, late, 4, early}, {late, early, 5, late}, {Unknown, early, 5, early}, {"", late, 4, ""}, {early, "", 5, early}} {
-		cut := Cut{Time: Parse(c.cut), Needs: map[record.Partition]record.Span{p: {To: 5}}}
+		cut := Cut{Time: Parse(c.cut), Needs: NewCompact(map[record.Partition]record.Span{p: {To: 5}})}
 		if got := Next(c.inherited, cut, Coverage{p: record.NewSpanSet(record.Span{To: c.covered})}); got != c.want {
 			t.Errorf("%+v: got %q", c, got)
 		}

@@ -10,9 +10,9 @@ import (
 // Version describes one version of a table.
 type Version struct {
 	Exists    bool
-	Stored    time.Time // zero if it has no time
-	Withdrawn bool      // it stores Unknown
-	Coverage  Coverage  // nil for a file sink, whose coverage is in raw
+	Stored    time.Time               // zero if it has no time
+	Withdrawn bool                    // it stores Unknown
+	Coverage  Compact[record.SpanSet] // empty for a file sink, whose coverage is in raw
 }
 
 // Store is implemented by a sink that stores through what time its tables are complete. The sink must be open.

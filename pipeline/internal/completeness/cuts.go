@@ -45,7 +45,7 @@ type reading struct {
 	// rawSince is the time after which raw's ends must have been read.
 	rawSince time.Time
 	// needs has the last result of cutter.needs for the first partition of each table, which the tables of other sinks share.
-	needs map[record.Partition]map[record.Partition]record.Span
+	needs map[record.Partition]complete.Needs
 }
 
 // endOfRaw stands for the end of a chain for which the source has none.
@@ -65,7 +65,7 @@ func (c *cutter) read(ctx context.Context) (reading, error) {
 		position, fault = complete.Position{}, fmt.Errorf("the position of the source cannot be read: %w", fault)
 	}
 	r := reading{ends: map[record.Partition]int64{}, held: position.Held, rawSince: time.Now(),
-		needs: map[record.Partition]map[record.Partition]record.Span{}}
+		needs: map[record.Partition]complete.Needs{}}
 	listed := position.Listed || !position.Time.IsZero()
 	listing := ctx
 	if position.Ends != nil || !listed { // the listing only adds the chains of deleted topics
@@ -175,8 +175,8 @@ func (c *cutter) readSince(ctx context.Context, r *reading, partitions []record.
 }
 
 // needs returns the complete.Cut.Needs of some partitions. Raw's first offset may be outdated, which only asks for more.
-func (c *cutter) needs(ctx context.Context, r *reading, partitions []record.Partition) (map[record.Partition]record.Span, error) {
-	needs := make(map[record.Partition]record.Span, len(partitions))
+func (c *cutter) needs(ctx context.Context, r *reading, partitions []record.Partition) (complete.Needs, error) {
+	spans := make(map[record.Partition]record.Span, len(partitions))
 	for _, p := range partitions {
 		end := r.ends[p]
 		var since time.Time
@@ -188,17 +188,18 @@ func (c *cutter) needs(ctx context.Context, r *reading, partitions []record.Part
 		}
 		span, err := c.head(ctx, p, since)
 		if err != nil {
-			return nil, err
+			return complete.Needs{}, err
 		}
 		if end != endOfRaw {
 			span = record.Span{From: min(span.From, end), To: end}
 		}
-		needs[p] = span
+		spans[p] = span
 	}
+	needs := complete.NewCompact(spans)
 	if len(partitions) == 0 {
 		return needs, nil
 	}
-	if same := r.needs[partitions[0]]; maps.Equal(same, needs) {
+	if same := r.needs[partitions[0]]; complete.Equal(same, needs) {
 		return same, nil
 	}
 	r.needs[partitions[0]] = needs

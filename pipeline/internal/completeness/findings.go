@@ -58,7 +58,7 @@ func (s *step) withdraw(ctx context.Context, h holds) {
 			t.withdrawn = false
 			return false
 		}
-		t.confirmed, t.storedNeeds = complete.Cut{}, nil
+		t.confirmed, t.storedNeeds = complete.Cut{}, complete.Needs{}
 		if s.opt.Ranges != nil { // its stored time is otherwise read only once
 			t.seenAt = time.Time{}
 		}

@@ -174,14 +174,15 @@ func (k *Sink) read(ctx context.Context, partitions []record.Partition, known *c
 	if k.opt.Ranges == nil || err != nil {
 		return v, err
 	}
-	v.Coverage = complete.Coverage{}
+	coverage := complete.Coverage{}
 	for _, p := range partitions {
 		state, err := k.opt.Ranges.State(ctx, p)
 		if err != nil && !errors.Is(err, sinks.ErrNoChain) {
 			return v, err
 		}
-		v.Coverage[p] = state.Covered
+		coverage[p] = state.Covered
 	}
+	v.Coverage = complete.NewCompact(coverage)
 	return v, nil
 }
 

@@ -185,7 +185,7 @@ func (s *step) confirm(ctx context.Context, h holds) string {
 	s.mu.Lock()
 	for i, t := range s.tables {
 		reached[i] = t.reached()
-		moved := !reached[i].Time.IsZero() && !maps.Equal(reached[i].Needs, t.confirmed.Needs)
+		moved := !reached[i].Time.IsZero() && !complete.Equal(reached[i].Needs, t.confirmed.Needs)
 		changed = changed || moved || t.gapHold != ""
 	}
 	s.mu.Unlock()
@@ -204,7 +204,7 @@ func (s *step) confirm(ctx context.Context, h holds) string {
 	defer s.mu.Unlock()
 	for i, t := range s.tables {
 		t.gapHold = cmp.Or(describeGaps(state, t.partitions, s.Tracker.opt.Stream, s.opt.Name), s.Tracker.describeParentGaps(state, t.partitions))
-		if t.gapHold == "" && h.of(t.name) == nil && reached[i].Time.After(t.confirmed.Time) && reached[i].ReachedBy(t.seen.Coverage) {
+		if t.gapHold == "" && h.of(t.name) == nil && reached[i].Time.After(t.confirmed.Time) && reached[i].ReachedIn(t.seen) {
 			t.confirmed = reached[i]
 		}
 	}
@@ -290,7 +290,7 @@ func (s *step) review(ctx context.Context) {
 	defer cancel()
 	for _, t := range s.tables {
 		s.mu.Lock()
-		awaited, coverage := t.awaited(), t.seen.Coverage
+		awaited, seen := t.awaited(), t.seen
 		lacking := t.lacking(awaited)
 		due := len(lacking) > 0 && !t.seenAt.IsZero() &&
 			(s.Tracker.isCommand() || time.Since(t.through()) >= reviewAfter && time.Since(t.reviewedAt) >= reviewAfter)
@@ -303,7 +303,7 @@ func (s *step) review(ctx context.Context) {
 		if !due {
 			continue
 		}
-		rawLag := s.reviewPartitions(ctx, awaited, lacking, coverage)
+		rawLag := s.reviewPartitions(ctx, awaited, lacking, seen)
 		s.mu.Lock()
 		t.rawLag = rawLag
 		s.mu.Unlock()
@@ -311,17 +311,17 @@ func (s *step) review(ctx context.Context) {
 }
 
 // reviewPartitions returns the text for table.rawLag.
-func (s *step) reviewPartitions(ctx context.Context, awaited complete.Cut, lacking []record.Partition, coverage complete.Coverage) (rawLag string) {
+func (s *step) reviewPartitions(ctx context.Context, awaited complete.Cut, lacking []record.Partition, seen complete.Version) (rawLag string) {
 	began := time.Now()
 	for _, p := range lacking {
 		inRaw, err := s.Tracker.cutter.head(ctx, p, began)
 		if err != nil {
 			return "; " + err.Error()
 		}
-		if err := s.Tracker.opt.Gaps.MarkNew(ctx, gaps.OfAll(p, holesBefore(coverage[p], inRaw.From), s.opt.Name)); err != nil {
+		if err := s.Tracker.opt.Gaps.MarkNew(ctx, gaps.OfAll(p, holesBefore(seen.Coverage.Of(p), inRaw.From), s.opt.Name)); err != nil {
 			return "; " + objstore.Describe(err)
 		}
-		if unread := awaited.Needs[p].To - inRaw.To; unread > 0 && rawLag == "" {
+		if unread := awaited.Needs.Of(p).To - inRaw.To; unread > 0 && rawLag == "" {
 			rawLag = fmt.Sprintf("; raw lacks %s of %v, because no node has read that far or a transaction is still open", plural.Count(unread, "offset"), p)
 		}
 	}

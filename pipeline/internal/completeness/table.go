@@ -2,7 +2,6 @@ package completeness
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -20,8 +19,8 @@ type table struct {
 
 	// confirmed is the latest cut that the table has reached without an open gap. A commit may store its time.
 	confirmed complete.Cut
-	// storedNeeds is the Needs of the last cut that was stored on its own, or nil.
-	storedNeeds map[record.Partition]record.Span
+	// storedNeeds is the Needs of the last cut that was stored on its own.
+	storedNeeds complete.Needs
 
 	seen   complete.Version
 	seenAt time.Time // zero if the table has not been seen
@@ -49,8 +48,8 @@ const mostPending = 16
 
 // add appends a cut. The oldest one always stays, because a table that lags would otherwise never reach any.
 func (t *table) add(c complete.Cut) {
-	if n := len(t.pending); n > 0 && maps.Equal(t.pending[n-1].Needs, c.Needs) {
-		c.Needs = t.pending[n-1].Needs // the confirmed cut of an idle table then shares the map
+	if n := len(t.pending); n > 0 && complete.Equal(t.pending[n-1].Needs, c.Needs) {
+		c.Needs = t.pending[n-1].Needs // the confirmed cut of an idle table then shares them
 		t.pending[n-1] = c
 		return
 	}
@@ -71,7 +70,7 @@ func (t *table) add(c complete.Cut) {
 // see takes a version. One that has lost rows takes the confirmed time back.
 func (t *table) see(v complete.Version, at time.Time) {
 	t.seen, t.seenAt, t.pollFault = v, at, ""
-	if !t.confirmed.ReachedBy(v.Coverage) {
+	if !t.confirmed.ReachedIn(v) {
 		t.confirmed = complete.Cut{}
 	}
 }
@@ -83,7 +82,7 @@ func (t *table) reached() complete.Cut {
 		return complete.Cut{}
 	}
 	for i, c := range slices.Backward(t.pending) {
-		if !c.ReachedBy(t.seen.Coverage) {
+		if !c.ReachedIn(t.seen) {
 			continue
 		}
 		t.pending = slices.Delete(t.pending, 0, i)
@@ -99,7 +98,7 @@ func (t *table) reached() complete.Cut {
 // awaited returns the oldest cut that the table has not reached, or the zero value.
 func (t *table) awaited() complete.Cut {
 	for _, c := range t.pending {
-		if !c.ReachedBy(t.seen.Coverage) {
+		if !c.ReachedIn(t.seen) {
 			return c
 		}
 	}
@@ -108,8 +107,8 @@ func (t *table) awaited() complete.Cut {
 
 // lacking returns the partitions in which the table has not reached a cut.
 func (t *table) lacking(c complete.Cut) []record.Partition {
-	return slices.DeleteFunc(slices.SortedFunc(maps.Keys(c.Needs), record.Partition.Compare), func(p record.Partition) bool {
-		return c.Lacks(p, t.seen.Coverage).Len() == 0
+	return slices.DeleteFunc(slices.Collect(c.Needs.Partitions()), func(p record.Partition) bool {
+		return c.Lacks(p, t.seen.Coverage.Of(p)).Len() == 0
 	})
 }
 
@@ -133,7 +132,7 @@ func (t *table) heldBy() string {
 	if len(lacking) == 0 || t.seenAt.IsZero() {
 		return ""
 	}
-	text := fmt.Sprintf("the table lacks %s of %v", plural.Count(awaited.Lacks(lacking[0], t.seen.Coverage).Len(), "offset"), lacking[0])
+	text := fmt.Sprintf("the table lacks %s of %v", plural.Count(awaited.Lacks(lacking[0], t.seen.Coverage.Of(lacking[0])).Len(), "offset"), lacking[0])
 	if len(lacking) > 1 {
 		text += ", and some of " + plural.Count(len(lacking)-1, "other partition")
 	}
@@ -175,7 +174,7 @@ func (t *table) storeDue(p pace, now time.Time) (due, heartbeat bool) {
 	if (t.seen.Withdrawn || t.repaired) && t.seen.Stored.IsZero() && !t.confirmed.Time.IsZero() { // the table has been repaired, and may be idle
 		return true, false
 	}
-	if !p.carried && !maps.Equal(t.confirmed.Needs, t.storedNeeds) && passed(storeEvery) {
+	if !p.carried && !complete.Equal(t.confirmed.Needs, t.storedNeeds) && passed(storeEvery) {
 		return true, false
 	}
 	return passed(p.heartbeat) && (!p.carried || now.Sub(t.committedAt) >= p.busyFor), true

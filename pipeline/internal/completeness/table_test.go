@@ -16,11 +16,11 @@ var (
 func at(seconds int) time.Time { return midnight.Add(time.Duration(seconds) * time.Second) }
 
 func cut(seconds int, end int64) complete.Cut {
-	return complete.Cut{Time: at(seconds), Needs: map[record.Partition]record.Span{orders: {To: end}}}
+	return complete.Cut{Time: at(seconds), Needs: complete.NewCompact(map[record.Partition]record.Span{orders: {To: end}})}
 }
 
 func covering(end int64) complete.Version {
-	return complete.Version{Exists: true, Coverage: complete.Coverage{orders: record.NewSpanSet(record.Span{To: end})}}
+	return complete.Version{Exists: true, Coverage: complete.NewCompact(complete.Coverage{orders: record.NewSpanSet(record.Span{To: end})})}
 }
 
 func TestTableThatLagsByHoursStillAdvances(t *testing.T) {

@@ -3,7 +3,6 @@ package filesink
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -74,7 +73,7 @@ func (s *Sink) writeTime(ctx context.Context, key, text string) error {
 
 // StoreCompleteness implements complete.Store. It creates no folder for a topic without records.
 func (s *Sink) StoreCompleteness(ctx context.Context, cut complete.Cut) error {
-	used := slices.DeleteFunc(slices.Collect(maps.Keys(cut.Needs)), func(p record.Partition) bool { return cut.Needs[p].Empty() })
+	used := slices.DeleteFunc(slices.Collect(cut.Needs.Partitions()), func(p record.Partition) bool { return cut.Needs.Of(p).Empty() })
 	for _, key := range s.completeKeys(used) {
 		if err := s.writeTime(ctx, key, complete.Format(cut.Time)); err != nil {
 			return err

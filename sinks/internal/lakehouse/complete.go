@@ -23,7 +23,7 @@ func (f *Front) ReadCompleteness(ctx context.Context, partitions []record.Partit
 
 // StoreCompleteness implements complete.Store with a commit that adds no file.
 func (f *Front) StoreCompleteness(ctx context.Context, cut complete.Cut) error {
-	for p := range cut.Needs { // they all have the same table
+	for p := range cut.Needs.Partitions() { // they all have the same table
 		t := f.shared.tableOf(p.Topic)
 		return Failure(t, "commit a heartbeat to", t.Heartbeat(ctx, cut))
 	}

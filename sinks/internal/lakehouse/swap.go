@@ -134,10 +134,10 @@ func (r *replacement) swap(ctx context.Context) error {
 
 // checkCaughtUp returns an ability.BehindError if a version has later offsets than the replacement has loaded, so that
 // readers would see their rows disappear.
-func (r *replacement) checkCaughtUp(now *Survey, loaded complete.Coverage) error {
+func (r *replacement) checkCaughtUp(now *Survey, loaded complete.Compact[sinks.SpanSet]) error {
 	behind := tablesink.Spans{}
 	for _, p := range r.partitions {
-		if endOf(now.Covered[p]) > endOf(loaded[p]) {
+		if endOf(now.Covered[p]) > endOf(loaded.Of(p)) {
 			behind[p] = now.Covered[p]
 		}
 	}
