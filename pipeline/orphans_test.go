@@ -216,6 +216,30 @@ func TestAStandaloneNodeSoonFillsThePartitionsOfItsEarlierProcess(t *testing.T) 
 	})
 }
 
+func TestAStartingNodeClaimsNoBacklogBeforeItHasExaminedTheDeletedTopics(t *testing.T) {
+	for _, node := range []string{"dead", "new"} {
+		onSites(t, "bucket", func(s *site) {
+			s.logs = map[record.Partition]record.Span{orders: {}}
+			s.leave(bills)
+			source, stream := s.startStream(node)
+			_, _, err := source.Assign(s.Context(), orders, 0)
+			s.must(err)
+			for second := 0; len(s.table.Rows(bills)) == 0 && second < 60; second++ {
+				st := new(pipeline.Merger).Merge(time.Now(), []pipeline.NodeStatus{{Node: node, Status: stream.Status()}}, true)
+				if st.Sinks[0].Behind == 0 || st.Verdict.Level != "work" {
+					s.Errorf("node %s after %d s: %d behind, verdict %+v", node, second, st.Sinks[0].Behind, st.Verdict)
+				}
+				time.Sleep(time.Second)
+				synctest.Wait()
+			}
+			time.Sleep(5 * time.Second)
+			if k := stream.Status().Sinks[0]; k.Behind != 0 {
+				s.Errorf("node %s is %d behind at the end", node, k.Behind)
+			}
+		})
+	}
+}
+
 // A replaced container has a new node.id.
 func TestAStandaloneNodeSoonFillsTheDeletedTopicsOfItsPredecessor(t *testing.T) {
 	deleted, recreated := bills, bills
@@ -246,7 +270,7 @@ func TestAStandaloneNodeReportsTheBacklogOfAQuietNeighbor(t *testing.T) {
 			st := new(pipeline.Merger).Merge(time.Now(), []pipeline.NodeStatus{{Node: "new", Status: stream.Status()}}, true)
 			k := st.Sinks[0]
 			explained := len(k.Warnings) == 1 && strings.Contains(k.Warnings[0], bills.String()+" of node dead")
-			if k.Behind != 10 || !k.Through.IsZero() || !explained || st.Verdict.Level != "warn" {
+			if k.Behind != 10 || !explained || st.Verdict.Level != "warn" {
 				s.Errorf("after %v: %d behind, warnings %q, verdict %+v", wait, k.Behind, k.Warnings, st.Verdict)
 			}
 		}

@@ -289,7 +289,7 @@ func (s *Stream) Status() Status {
 	st.Name, st.Sole = s.cfg.Name, s.cfg.Sole()
 	s.cfg.addPlaces(&st, o)
 	s.cfg.showNames(&st)
-	st.Settling = time.Since(s.created).Seconds() < settling
+	st.Settling = st.Settling || time.Since(s.created).Seconds() < settling
 	st.Verdict = st.verdict()
 	return st
 }
@@ -371,6 +371,7 @@ func (s *Stream) addSinks(st *Status, o *openStream) {
 			st.Sinks[i].Lost = a.Backlog().Lost
 		}
 	}
+	st.doubtBacklogs(o.owners.Unexamined())
 	st.Quarantine, st.Drops = quarantineStatus(o.rejects, s.cfg.SinkNames())
 	o.dedup.status(s.opt.Dedup, s.cfg.Name, st.Dedup)
 }

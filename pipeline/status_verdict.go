@@ -148,7 +148,11 @@ func (st *Status) ofBacklog() Verdict {
 			return Verdict{work, fmt.Sprintf("writing the backlog of %s/%d, which no source reads any more", p.Topic, p.Number)}
 		}
 	}
-	return st.ofIntake()
+	v := st.ofIntake()
+	if st.Settling && v.Level == good && slices.ContainsFunc(st.Sinks, func(k SinkStatus) bool { return k.Behind == Unknown }) {
+		return Verdict{work, "starting: the backlog of the sinks is not known yet"}
+	}
+	return v
 }
 
 // ofSinks is the verdict if a sink has the state.

@@ -85,6 +85,25 @@ func (s *Stream) addAdopted(st *Status, o *openStream) {
 	}
 }
 
+// doubtBacklogs makes the sinks' backlogs unknown if the status leaves out one of some partitions.
+func (st *Status) doubtBacklogs(unexamined []record.Partition) {
+	if len(unexamined) == 0 {
+		return
+	}
+	listed := map[record.Partition]bool{}
+	for _, p := range st.Partitions {
+		listed[p.Partition] = true
+	}
+	if !slices.ContainsFunc(unexamined, func(p record.Partition) bool { return !listed[p] }) {
+		return
+	}
+	st.Settling = true
+	for i := range st.Sinks {
+		k := &st.Sinks[i]
+		k.Behind, k.Delay, k.Done = Unknown, nil, nil
+	}
+}
+
 // addOrphans adds partitions to those without a reader.
 func (st *Status) addOrphans(orphans []adoption.Orphan) {
 	for _, o := range orphans {

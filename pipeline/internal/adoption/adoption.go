@@ -54,6 +54,7 @@ type Watcher struct {
 	unattended map[record.Partition]bool // see Unattended
 	abandoned  map[record.Partition]bool // see Abandoned
 	stranded   []Stranded                // replaced, never modified
+	examined   bool                      // see Unexamined
 	entry      int64                     // of the owner table at the last look
 	comebacks  comebacks                 // as of that entry
 }
@@ -241,6 +242,7 @@ func (r *run) look(ctx context.Context, began time.Time, changed <-chan struct{}
 	defer r.mu.Unlock()
 	r.unchecked, r.abandoned = changed, abandoned
 	r.entry, r.comebacks = entry, r.judge.comebacks
+	r.examined = r.examined || !r.unsettled() || began.Sub(r.judge.first.at) >= quietFor
 	return err
 }
 
