@@ -216,7 +216,21 @@ func TestAStandaloneNodeSoonFillsThePartitionsOfItsEarlierProcess(t *testing.T) 
 	})
 }
 
-func TestAStartingNodeClaimsNoBacklogBeforeItHasExaminedTheDeletedTopics(t *testing.T) {
+// behindMetric returns twg_sink_behind_records.
+func (s *site) behindMetric(stream *pipeline.Stream) (records float64, known bool) {
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(&pipeline.Gauges{Streams: func() []*pipeline.Stream { return []*pipeline.Stream{stream} }})
+	families, err := registry.Gather()
+	s.must(err)
+	for _, f := range families {
+		if f.GetName() == "twg_sink_behind_records" {
+			return f.GetMetric()[0].GetGauge().GetValue(), true
+		}
+	}
+	return 0, false
+}
+
+func TestTheBacklogOfAStartingNodeIsUnknownUntilItHasExaminedTheDeletedTopics(t *testing.T) {
 	for _, node := range []string{"dead", "new"} {
 		onSites(t, "bucket", func(s *site) {
 			s.logs = map[record.Partition]record.Span{orders: {}}
@@ -229,12 +243,16 @@ func TestAStartingNodeClaimsNoBacklogBeforeItHasExaminedTheDeletedTopics(t *test
 				if st.Sinks[0].Behind == 0 || st.Verdict.Level != "work" {
 					s.Errorf("node %s after %d s: %d behind, verdict %+v", node, second, st.Sinks[0].Behind, st.Verdict)
 				}
+				if behind, known := s.behindMetric(stream); known && behind == 0 {
+					s.Errorf("node %s after %d s: the metric says that the sink is not behind", node, second)
+				}
 				time.Sleep(time.Second)
 				synctest.Wait()
 			}
 			time.Sleep(5 * time.Second)
-			if k := stream.Status().Sinks[0]; k.Behind != 0 {
-				s.Errorf("node %s is %d behind at the end", node, k.Behind)
+			behind, known := s.behindMetric(stream)
+			if k := stream.Status().Sinks[0]; k.Behind != 0 || behind != 0 || !known {
+				s.Errorf("node %s is %d behind at the end, and its metric is %v (known: %v)", node, k.Behind, behind, known)
 			}
 		})
 	}

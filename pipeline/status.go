@@ -371,7 +371,9 @@ func (s *Stream) addSinks(st *Status, o *openStream) {
 			st.Sinks[i].Lost = a.Backlog().Lost
 		}
 	}
-	st.doubtBacklogs(o.owners.Unexamined())
+	if o.owners.Unexamined() {
+		st.doubtBacklogs()
+	}
 	st.Quarantine, st.Drops = quarantineStatus(o.rejects, s.cfg.SinkNames())
 	o.dedup.status(s.opt.Dedup, s.cfg.Name, st.Dedup)
 }

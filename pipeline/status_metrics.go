@@ -114,7 +114,7 @@ func (g *Gauges) collect(s *Stream, to chan<- prometheus.Metric) {
 				send(descTables, prometheus.GaugeValue, float64(tables.States[state]), l.Name(), state)
 			}
 		}
-		if o.source != nil && st.Behind.Known {
+		if o.source != nil && st.Behind.Known && !o.owners.Unexamined() {
 			send(descBehind, prometheus.GaugeValue, float64(st.Behind.Records), l.Name())
 			send(descDelay, prometheus.GaugeValue, st.Behind.Age.Seconds(), l.Name())
 		}

@@ -85,18 +85,8 @@ func (s *Stream) addAdopted(st *Status, o *openStream) {
 	}
 }
 
-// doubtBacklogs makes the sinks' backlogs unknown if the status leaves out one of some partitions.
-func (st *Status) doubtBacklogs(unexamined []record.Partition) {
-	if len(unexamined) == 0 {
-		return
-	}
-	listed := map[record.Partition]bool{}
-	for _, p := range st.Partitions {
-		listed[p.Partition] = true
-	}
-	if !slices.ContainsFunc(unexamined, func(p record.Partition) bool { return !listed[p] }) {
-		return
-	}
+// doubtBacklogs is for a starting node that has not examined all partitions in raw.
+func (st *Status) doubtBacklogs() {
 	st.Settling = true
 	for i := range st.Sinks {
 		k := &st.Sinks[i]

@@ -41,22 +41,17 @@ func (w *Watcher) Adopted() (out []Adopted) {
 	return out
 }
 
-// Unexamined lists the partitions whose backlog nobody may be counting, while a node that has just started waits to see
-// whether their owners are quiet. These owners are its earlier processes or, without a cluster, any others. It does no I/O.
-func (w *Watcher) Unexamined() (partitions []record.Partition) {
+// Unexamined reports whether nobody may be counting the backlog of some partitions, because this node has just started and
+// waits to see whether their owners are quiet. Those are its earlier processes or, without a cluster, any others. It does no I/O.
+func (w *Watcher) Unexamined() bool {
 	w.mu.Lock()
 	examined := w.examined
 	w.mu.Unlock()
 	if examined || !w.opt.Ingest || w.opt.Once {
-		return nil
+		return false
 	}
 	holders, _ := w.opt.Raw.Holders()
-	for _, h := range holders {
-		if !h.Ours && (h.Node == w.opt.Node || w.opt.Readable != nil) {
-			partitions = append(partitions, h.Partition)
-		}
-	}
-	return partitions
+	return slices.ContainsFunc(holders, func(h raw.Holder) bool { return !h.Ours && (h.Node == w.opt.Node || w.opt.Readable != nil) })
 }
 
 // Orphan is a partition whose owner does not account for it.
