@@ -87,7 +87,27 @@ func (m *logs) drop(ctx context.Context, c chainID, first int64) (bool, error) {
 	if err != nil {
 		return true, err
 	}
-	return true, objstore.Ahead(ctx, parallelReads, parallelReads, items, func(objstore.Item) int64 { return 1 },
+	// An erasure has emptied the earlier versions of a segment. They go first, because one that stayed alone would look corrupt.
+	isNewest := map[string]bool{}
+	for _, s := range newestVersions(items) {
+		isNewest[s.Key] = true
+	}
+	var earlier, newest []objstore.Item
+	for _, i := range items {
+		if isNewest[i.Key] {
+			newest = append(newest, i)
+		} else {
+			earlier = append(earlier, i)
+		}
+	}
+	if err := m.deleteAll(ctx, earlier); err != nil {
+		return true, err
+	}
+	return true, m.deleteAll(ctx, newest)
+}
+
+func (m *logs) deleteAll(ctx context.Context, items []objstore.Item) error {
+	return objstore.Ahead(ctx, parallelReads, parallelReads, items, func(objstore.Item) int64 { return 1 },
 		func(ctx context.Context, i objstore.Item) (struct{}, error) {
 			return struct{}{}, m.reader.bucket.Delete(ctx, i.Key)
 		}, func(struct{}) error { return nil })

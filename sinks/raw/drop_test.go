@@ -162,6 +162,32 @@ func TestDropDeletesEveryVersion(t *testing.T) {
 	})
 }
 
+func TestAFailedDropLeavesNoSegmentThatLooksCorrupt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		bucket := storetest.NewFaultBucket()
+		b := openStore(t, raw.Options{Bucket: bucket, Codec: "null"})
+		b.begin(0)
+		for _, first := range []int64{0, 10} {
+			b.put(first, first+10)
+			o := offsets(first, first+10)[0]
+			b.erase(1, record.NewSpanSet(record.Span{From: o, To: o + 1}))
+		}
+		emptied := keysWith(bucket, "/segments/9223372036854775807-0-")[0]
+		bucket.Fault(func(c storetest.Call) storetest.Fault {
+			if c.Op == "delete" && c.Key == emptied {
+				return storetest.Refuse
+			}
+			return storetest.None
+		})
+		if _, err := b.Drop(t.Context(), orders, 10); err == nil {
+			t.Fatal("the drop has succeeded")
+		}
+		bucket.Fault(nil)
+		o := offsets(0, 10)[1]
+		b.erase(1, record.NewSpanSet(record.Span{From: o, To: o + 1}))
+	})
+}
+
 func TestSinceIgnoresAnEmptiedSegmentThatADropHasLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		bucket := storetest.NewFaultBucket()
