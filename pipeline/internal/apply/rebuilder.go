@@ -76,6 +76,7 @@ func (r *rebuilder) run(ctx context.Context, found rebuild.Inspection) (err erro
 	r.result.Sinks, r.result.causes = []rebuild.Result{done}, r.job.Problems
 	r.result.older = found.Older && (!found.Replace || found.Carried > 0)
 	if err != nil {
+		r.result.unswapped = found.Replace
 		return err
 	}
 	if err := r.resume(ctx, found); err != nil {

@@ -112,6 +112,7 @@ type Result struct {
 	unreached []change.Finding // about rows older than raw; the pass has stored them, and cannot repair them
 	leftOut   change.LeftOut   // the tables that the pass could not inspect
 	masked    string           // describes the mask that the pass has applied, if any
+	unswapped bool             // the pass has failed while it loaded or swapped in replacements of tables
 }
 
 func (r *Result) problem(format string, args ...any) {
@@ -129,6 +130,7 @@ func (r *Result) add(more Result) {
 	r.causes = append(r.causes, more.causes...)
 	r.unreached = append(r.unreached, more.unreached...)
 	r.older = r.older || more.older
+	r.unswapped = r.unswapped || more.unswapped
 }
 
 // outcome describes one pass, and the obstacles that its plan has announced.
@@ -144,6 +146,9 @@ func (r *Result) outcome(announced change.Problems) string {
 		s.Removed += job.Removed
 		s.Filtered += job.Filtered
 		s.Misfits += job.Misfits
+	}
+	if r.unswapped {
+		return plural.Count(s.Rows, "row") + " prepared; a table keeps its old rows until it is replaced"
 	}
 	text := plural.Count(s.Rows, "row") + " rewritten"
 	if s.Repaired > 0 {

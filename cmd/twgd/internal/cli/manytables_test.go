@@ -38,6 +38,8 @@ type manyTables struct {
 	tables    string // instead of query, the stream's tables; the sink takes the one named derived
 	retain    string // further options of raw, each after a comma
 	sink      string // replaces the Delta sink's kind and options
+
+	killedOutput lockedText // of the last killApply
 }
 
 func newManyTables(t *testing.T, topics ...string) *manyTables {
@@ -152,7 +154,8 @@ func (m *manyTables) killApply(writes int64, flags ...string) bool {
 		})
 		defer b.Fault(nil)
 	}
-	m.execute(ctx, "apply --yes "+strings.Join(flags, " "), io.Discard)
+	m.killedOutput.text.Reset()
+	m.execute(ctx, "apply --yes "+strings.Join(flags, " "), &m.killedOutput)
 	return count.Load() > writes
 }
 

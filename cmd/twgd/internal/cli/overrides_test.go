@@ -108,6 +108,19 @@ func TestInterruptedEditOfOverridesCanBeTakenBack_Slow(t *testing.T) {
 	m.run(exit.Done, "audit --values", " 4 rows compared with raw, 0 differences")
 }
 
+func TestInterruptedApplyCallsNoRowRewrittenBeforeItsTableIsReplaced_Slow(t *testing.T) {
+	const replica = `, keep: latest, key: [id], key_from: value, deletes: ignore`
+	m := newManyTablesWith(t, replica, "a")
+	m.load(`,"code":7`, "a", "a")
+	m.options = replica + `, overrides: [{match: a, key: [code]}]`
+	for writes := int64(1); !strings.Contains(m.killedOutput.text.String(), "2 rows prepared"); writes++ {
+		if !m.killApply(writes, "--allow-loss") || strings.Contains(m.killedOutput.text.String(), "2 rows rewritten") {
+			t.Fatalf("after %d writes, the apply says:\n%s", writes, &m.killedOutput.text)
+		}
+	}
+	m.run(exit.Done, "apply --yes --allow-loss", "rewritten")
+}
+
 func TestTopicsThatShareAFolderCannotHaveDifferentOverrides_Slow(t *testing.T) {
 	m := newManyTables(t, "a", "a-b")
 	m.options = `, overrides: [{match: '[+]', partition_by: [day]}]`
