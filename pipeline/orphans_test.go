@@ -37,6 +37,8 @@ type site struct {
 	host   control.Host  // nil if applies are ignored
 
 	logs map[record.Partition]record.Span // that the source lists; nil if it cannot list them
+
+	auditEvery time.Duration // of a standalone node; 0 if it runs no audits
 }
 
 const period = 5 * time.Minute // of folding
@@ -122,8 +124,14 @@ func (s *site) startStream(name string) (*pipetest.Script, *pipeline.Stream) {
 		Quarantine: pipeline.QuarantineConfig{To: s.raw.To + "/quarantine", Budget: 1 << 20},
 		Sinks:      []pipeline.SinkConfig{{Name: "t", Deadline: config.Duration(time.Minute), Queue: 1 << 20}}}
 	cfg.Source.Options, cfg.Sinks[0].Options = scriptOptions{script: script, logs: s.logs}, tableOptions{table: s.table}
+	leases := s.leases
+	if s.auditEvery > 0 {
+		cfg.Audit.Every = s.auditEvery.String()
+		leases = lease.NewLocal(lease.Options{Holder: name})
+		go leases.Run(s.Context())
+	}
 	stream := pipeline.New(cfg, pipeline.Options{Node: name, Instance: "1", Grace: time.Minute, Ingest: true, Recover: true,
-		Leases: s.leases, Control: s.host, Shared: s.leases != nil, Metrics: pipeline.NewMetrics(prometheus.NewRegistry()),
+		Leases: leases, Control: s.host, Shared: s.leases != nil, Metrics: pipeline.NewMetrics(prometheus.NewRegistry()),
 		Log: slog.New(slog.NewTextHandler(s.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))})
 	var running sync.WaitGroup
 	running.Go(func() {
@@ -256,6 +264,27 @@ func TestTheBacklogOfAStartingNodeIsUnknownUntilItHasExaminedTheDeletedTopics(t 
 			}
 		})
 	}
+}
+
+func TestNoAuditPassesBeforeTheDeletedTopicsAreFilled(t *testing.T) {
+	onSites(t, "bucket", func(s *site) {
+		s.leave(bills)
+		s.auditEvery = 4 * time.Second
+		_, stream := s.startStream("dead")
+		var audited bool
+		for range 60 {
+			k := stream.Status().Sinks[0]
+			audited = !k.Audit.At.IsZero()
+			if audited && len(s.table.Rows(bills)) == 0 {
+				s.Fatalf("the sink is empty, and its audit is %+v", k.Audit)
+			}
+			time.Sleep(time.Second)
+			synctest.Wait()
+		}
+		if !audited {
+			s.Error("no audit has run")
+		}
+	})
 }
 
 // A replaced container has a new node.id.

@@ -33,6 +33,7 @@ func (s *Stream) auditWorker(o *openStream) *verdicts.Worker {
 		return verdicts.New(options)
 	}
 	options.Audit = func(ctx context.Context, sinks []string) (audit.Report, error) {
+		o.owners.AwaitExamined(ctx)
 		a := audit.Options{Incremental: true, Budget: schedule.Budget(), HideValues: true, SkipSource: !s.cfg.Audit.EndToEnd, EndToEnd: s.cfg.Audit.EndToEnd}
 		if age := time.Duration(s.cfg.Audit.MaxAge); age > 0 {
 			a.Since = time.Now().Add(-age)

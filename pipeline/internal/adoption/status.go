@@ -1,11 +1,13 @@
 package adoption
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/process/liveness"
+	"github.com/stream-arrow/twgd/internal/process/retry"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks/raw"
 )
@@ -52,6 +54,23 @@ func (w *Watcher) Unexamined() bool {
 	}
 	holders, _ := w.opt.Raw.Holders()
 	return slices.ContainsFunc(holders, func(h raw.Holder) bool { return !h.Ours && (h.Node == w.opt.Node || w.opt.Readable != nil) })
+}
+
+// firstFill limits AwaitExamined.
+const firstFill = time.Minute
+
+// AwaitExamined waits while Unexamined is true, and then until the partitions that were adopted meanwhile are filled.
+// An audit before that would take their missing rows for damage, or for a backlog that the status reports.
+func (w *Watcher) AwaitExamined(ctx context.Context) {
+	if !w.Unexamined() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, firstFill)
+	defer cancel()
+	isPending := func(a Adopted) bool { return a.Pending }
+	for ctx.Err() == nil && (w.Unexamined() || slices.ContainsFunc(w.Adopted(), isPending)) {
+		_ = retry.Sleep(ctx, time.Second) // the loop sees the error
+	}
 }
 
 // Orphan is a partition whose owner does not account for it.
