@@ -111,6 +111,9 @@ func (f Finding) repeats(other Finding) bool {
 
 // Origin says who has reported the finding last, and when.
 func (f Finding) Origin() string {
+	if f.Kind == Gap { // a marker has no time
+		return "recorded earlier"
+	}
 	return fmt.Sprintf("%s of %s", cmp.Or(f.Detector, AnAudit), f.At.UTC().Format("2006-01-02 15:04 UTC"))
 }
 

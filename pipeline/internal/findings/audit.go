@@ -139,12 +139,13 @@ func (a Audit) Disproves(f change.Finding) bool {
 // open ones that the audit has neither found nor disproved are repeated. So are the open markers of losses that it has not seen.
 func (a Audit) Amend(state standing.State, markers gaps.State, stream string) {
 	r := a.Report
+	a.noteAccepted(markers)
 	type subject struct{ kind, sink, topic string }
 	reported := map[subject]bool{}
 	r.Findings = slices.DeleteFunc(r.Findings, func(f audit.Finding) bool {
 		stored, logged := a.Stored(f)
 		if logged && state.Excuses(stored) {
-			r.Notes = append(r.Notes, "accepted with `twgd raw accept-gaps`: "+f.Text)
+			r.Notes = append(r.Notes, acceptedPrefix+f.Text)
 			return true
 		}
 		reported[subject{f.Kind, f.Sink, f.Topic}] = true
@@ -181,6 +182,29 @@ func (a Audit) Amend(state standing.State, markers gaps.State, stream string) {
 	}
 	a.restate()
 }
+
+// noteAccepted adds a note for the accepted losses of each table about which the audit itself has found nothing.
+func (a Audit) noteAccepted(markers gaps.State) {
+	type table struct{ sink, topic string }
+	groups := map[table]List{}
+	var order []table
+	for _, f := range ofMarkers(markers.Accepted) {
+		isSame := func(found audit.Finding) bool { return found.Sink == f.Sink && found.Topic == f.Topic }
+		if f.Sink == "" || a.verdictOf(f.Sink) == nil || slices.ContainsFunc(a.Report.Findings, isSame) {
+			continue
+		}
+		t := table{f.Sink, f.Topic}
+		if groups[t] == nil {
+			order = append(order, t)
+		}
+		groups[t] = append(groups[t], f)
+	}
+	for _, t := range order {
+		a.Report.Notes = append(a.Report.Notes, fmt.Sprintf("%ssink %s: %s", acceptedPrefix, t.sink, symptom(groups[t])))
+	}
+}
+
+const acceptedPrefix = "accepted with `twgd raw accept-gaps`: "
 
 // repeat adds earlier findings with the same kind, sink and topic to the report.
 func (a Audit) repeat(group List, stream string) {

@@ -131,10 +131,10 @@ func TestAuditFailsForLostRowsThatWereNeverCounted_Slow(t *testing.T) {
 		l.twgd("run", "--once", "-c", l.file)
 		l.run(exit.Done, "plan", "records are lost")
 
-		l.run(exit.Audit, "audit --values", "records are lost", "accept-gaps -c "+l.file+" --stream s --topic "+hit)
+		l.run(exit.Audit, "audit --values", "records are lost", "(recorded earlier)", "accept-gaps -c "+l.file+" --stream s --topic "+hit)
 		l.run(exit.Done, "audit --values --accept-gaps")
 		l.run(exit.Done, "raw accept-gaps --stream s --topic "+hit)
-		l.run(exit.Done, "audit --values --strict")
+		l.run(exit.Done, "audit --values --strict", "accepted with `twgd raw accept-gaps`: sink db: records are lost")
 	})
 }
 
