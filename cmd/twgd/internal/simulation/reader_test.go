@@ -194,6 +194,11 @@ type deltaFile struct {
 func (r *reader) deltaRows(t table) (rows []row, err error) {
 	log := cmp.Or(r.logs[t], &deltaLog{files: map[deltaFile]bool{}})
 	r.logs[t] = log
+	if log.version == 0 && r.store.commit(t.Folder(), 0) == nil {
+		// If a commit lands just after its table was deleted, the log has no beginning. Its repair is an entry that adds all
+		// files, with a checkpoint from which readers start.
+		log.version = r.store.firstCheckpoint(t.Folder())
+	}
 	for ; r.store.commit(t.Folder(), log.version) != nil; log.version++ {
 		for line := range bytes.Lines(r.store.commit(t.Folder(), log.version)) {
 			var action struct{ Add, Remove *deltaFile }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"regexp"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -30,6 +31,8 @@ type store struct {
 	catalogDown bool // the catalog answers all requests with 503
 
 	commits map[string][]byte // every entry of a Delta log by its key, including those that a checkpoint has replaced
+
+	firstCheckpoints map[string]int // by the folder of a Delta table, the version of its first checkpoint
 
 	logEntries []logEntry // that the world has not read yet
 }
@@ -63,7 +66,8 @@ const (
 
 func newStore(trace *journal, seed uint64, l latency) *store {
 	return &store{objects: storetest.NewFaultBucket(), trace: trace, latency: l, counts: newRequestCounts(),
-		random: rand.New(rand.NewPCG(seed, 1)), broken: map[string]breakage{}, commits: map[string][]byte{}}
+		random: rand.New(rand.NewPCG(seed, 1)), broken: map[string]breakage{}, commits: map[string][]byte{},
+		firstCheckpoints: map[string]int{}}
 }
 
 func (s *store) setBroken(t table, b breakage) {
@@ -125,12 +129,17 @@ func (s *store) receive(p *process, r request) storetest.Fault {
 
 var deltaCommit = regexp.MustCompile(`/_delta_log/\d{20}\.json$`)
 
+var deltaCheckpoint = regexp.MustCompile(`^(.*/)_delta_log/(\d{20})\.checkpoint\.parquet$`)
+
 func (s *store) create(key string, body []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	err := s.objects.Create(context.Background(), key, body)
 	if errors.Is(err, objstore.ErrExists) && deltaCommit.MatchString(key) {
 		s.counts.addConflict()
+	}
+	if match := deltaCheckpoint.FindStringSubmatch(key); err == nil && match != nil && s.firstCheckpoints[match[1]] == 0 {
+		s.firstCheckpoints[match[1]] = must(strconv.Atoi(match[2]))
 	}
 	if err == nil && deltaCommit.MatchString(key) {
 		s.commits[key] = bytes.Clone(body)
@@ -149,6 +158,13 @@ func (s *store) commit(folder string, version int) []byte {
 	return s.commits[deltaCommitKey(folder, version)]
 }
 
+// firstCheckpoint returns 0 if a Delta table has had none.
+func (s *store) firstCheckpoint(folder string) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.firstCheckpoints[folder]
+}
+
 func deltaCommitKey(folder string, version int) string {
 	return fmt.Sprintf("%s_delta_log/%020d.json", folder, version)
 }
@@ -164,6 +180,7 @@ func (s *store) destroy(prefix string) {
 	for _, e := range s.list(prefix) {
 		check(s.objects.Delete(context.Background(), e.Key))
 	}
+	delete(s.firstCheckpoints, prefix)
 	for key := range s.commits {
 		if strings.HasPrefix(key, prefix) {
 			delete(s.commits, key)
