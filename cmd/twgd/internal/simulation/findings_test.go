@@ -136,7 +136,8 @@ func (w *world) readLogEntry(e logEntry) *violation {
 		}
 		isNew := f.Entry == w.log.entries[e.stream]
 		wasDelayed := f.followsLateCommit() && e.writer.disturbed.Load()
-		if isNew && !wasDelayed && !w.explains(f.finding, f.At, e.stored) {
+		seesLateCommit := !f.followsLateCommit() && w.hasLateCommit(f.finding)
+		if isNew && !wasDelayed && !seesLateCommit && !w.explains(f.finding, f.At, e.stored) {
 			return &violation{falseFinding, fmt.Sprintf("%s has stored %+v, which no accident explains", e.writer.name, f.finding)}
 		}
 	}
@@ -148,6 +149,17 @@ func (w *world) readLogEntry(e logEntry) *violation {
 		}
 	}
 	return nil
+}
+
+// hasLateCommit reports whether the sink of a finding has a late commit that is not repaired yet. It may have replaced a
+// file with one that has outdated or erased rows.
+func (w *world) hasLateCommit(f finding) bool {
+	for open := range w.log.open {
+		if open.followsLateCommit() && open.stream == f.stream && open.Sink == f.Sink {
+			return true
+		}
+	}
+	return false
 }
 
 // hasFinding reports whether the log calls a table damaged.
