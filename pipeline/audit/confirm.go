@@ -90,7 +90,7 @@ func (j *judge) withholdUnproved() {
 		if why == "" {
 			return false
 		}
-		if f.Offset != nil && j.report.Values != nil {
+		if f.Offset != nil && j.report.Values != nil && !j.sinkNamed(f.Sink).halfEdited { // such rows do differ
 			j.report.Values.Differences -= f.Count
 		}
 		f.Kind = "values"

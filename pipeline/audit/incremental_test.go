@@ -166,7 +166,7 @@ func TestRowsThatAnInterruptedEditHasNotReachedAreNoDamage(t *testing.T) {
 	h.lacks = set(5, 6)
 	h.rewrite(proof.Rewrite{Running: true})
 	h.opt.Sinks[0].HalfEdited = true
-	prints(t, h.wants("after a killed apply", "incomplete", 100, 99), "run `twgd apply` and audit again")
+	prints(t, h.wants("after a killed apply", "incomplete", 100, 99), "run `twgd apply` and audit again", " 1 difference")
 	h.opt.Sinks[0].HalfEdited = false
 	h.wants("after the next one", "unaccounted; rows_missing [5, 6)", 100, 99)
 }
