@@ -41,7 +41,7 @@ var plantedBugs = []struct {
 	},
 	{
 		name:    "a time ignores all partitions but the first",
-		edits:   planted.Edits{"internal/table/complete/complete.go": {{"if c.Lacks(p, coverage).Len() > 0 {", "if p.Number == 0 && c.Lacks(p, coverage).Len() > 0 {"}}},
+		edits:   planted.Edits{"internal/table/complete/complete.go": {{"if c.Lacks(p, covered(p)).Len() > 0 {", "if p.Number == 0 && c.Lacks(p, covered(p)).Len() > 0 {"}}},
 		actions: []string{"schedule a job"}, kinds: []kind{overclaimed},
 	},
 	{
