@@ -477,6 +477,10 @@ func TestNodesHelpALaneFarBehind(t *testing.T) {
 			time.Sleep(16 * time.Second) // until the lane tries again
 			s.src.Poll(orders, e, 1200, 1210)
 			time.Sleep(8 * time.Second)
+			// The files that the lane has kept are committed first, after a delay that is random.
+			for late := 0; files && late < 8 && s.table.Rows(orders)[1201] == 0; late++ {
+				time.Sleep(time.Second)
+			}
 			// While files cannot be written, it lets go of those that are due, and keeps the youngest.
 			if from, ok := p.lane.Filled(orders); !ok || from != 1200 && (!files || from < 900) {
 				t.Errorf("files %v: the lane fills from %d, %v", files, from, ok)
