@@ -31,6 +31,10 @@ func TestLoadFailsAfterTheLakeHasMoved_Long(t *testing.T) {
 	for range 2 { // the first failure must not mark the location as used
 		load(1, "its location has nothing in the folder s/")
 	}
+	sink.Parquet.To = "file://" + first
+	load(0, "all sinks are up to date")
+
+	sink.Parquet.To = "file://" + second
 	harness.Must(t, os.Rename(filepath.Join(first, "s"), filepath.Join(second, "s")))
 	load(0, "all sinks are up to date")
 

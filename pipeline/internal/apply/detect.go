@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/change/permit"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/diagnosis"
@@ -82,7 +83,7 @@ func (s *Reader) Detect(ctx context.Context, search Search) (d Detection) {
 func (s *Reader) confirm(ctx context.Context, search Search, first Detection, before proof.Checkpoint) Detection {
 	search.Selected = func(topic string) bool { return slices.Contains(first.topics, topic) }
 	second, lookErr := s.lookAgain(ctx, search)
-	after, proofErr := s.proofs().Load(ctx, search.Sink)
+	rewritten, proofErr := s.mayBeRewritten(ctx, search.Sink, before)
 	erasing, erasingErr := forget.Pending(ctx, s.Bucket, s.Config.Name)
 	seen := "a table looks damaged (" + strings.Join(first.Details[:min(len(first.Details), 1)], "") + ")"
 	if err := cmp.Or(lookErr, proofErr, erasingErr); err != nil {
@@ -91,7 +92,7 @@ func (s *Reader) confirm(ctx context.Context, search Search, first Detection, be
 	second.Found = missingInBoth(first.Found, second.Found)
 	count := len(second.Found)
 	switch {
-	case after.Rewrite != before.Rewrite:
+	case rewritten:
 		second.Found = nil
 	case erasing: // it can delete other files during each look, but none that the next version still has
 		second.Found = slices.DeleteFunc(second.Found, func(f change.Finding) bool { return !first.sharesCause(&second, f) })
@@ -105,6 +106,21 @@ func (s *Reader) confirm(ctx context.Context, search Search, first Detection, be
 	second.Limit = cmp.Or(first.Limit, second.Limit)
 	second.Unchecked = append(first.Unchecked, second.Unchecked...)
 	return second
+}
+
+// mayBeRewritten reports whether a rebuild of a sink is running, or has started or ended since a checkpoint was loaded. A
+// rebuild restarts the stream before it stores its progress, and the lanes then meet the damage that it is about to repair.
+func (s *Reader) mayBeRewritten(ctx context.Context, sink string, before proof.Checkpoint) (bool, error) {
+	now, err := s.proofs().Load(ctx, sink)
+	switch {
+	case err != nil:
+		return false, err
+	case now.Rewrite != before.Rewrite:
+		return true, nil
+	case now.Rewriting: // an interrupted rebuild leaves this set, but its lease ends
+		return permit.Running(ctx, s.Bucket, s.Config.Name)
+	}
+	return false, nil
 }
 
 // sharesCause reports whether two looks have found the same damage in the table of a finding.
@@ -188,6 +204,13 @@ func (s *Reader) lookForDamage(ctx context.Context, search Search) (d Detection,
 		}
 		written += t.Written
 		allFilled = allFilled && t.Opened && len(t.Damage) == 0 // a table that its lane is refilling may be empty
+	}
+	if r.job.Ranges != nil && slices.ContainsFunc(d.Found, func(f change.Finding) bool { return f.Kind == change.Unsound }) {
+		// A finding about an empty new location would outlast the return to the former one.
+		moves, err := s.relocations(ctx, slices.Index(s.Config.sinkNames(), search.Sink))
+		if err != nil || len(moves) > 0 {
+			return Detection{Unsettled: "the sink's new location is empty; restore the option to, or run `twgd apply -c FILE`"}, err
+		}
 	}
 	if allFilled && written > 0 && len(d.Found)+len(d.Unchecked) == 0 && d.Unsettled == "" {
 		seen, err := r.suspectEmptiness(ctx)

@@ -339,16 +339,22 @@ func (s *Reader) describeDestination(ctx context.Context, k *change.Sink, q Requ
 
 // findRelocations adds the steps for an edit of the option to of sink i, which also explains its missing rows.
 func (s *Reader) findRelocations(ctx context.Context, f *change.Facts, i int) error {
-	k, place := &f.Sinks[i], s.Config.Sinks[i].Place
-	if place == "" {
-		return nil
-	}
-	steps, err := s.Config.Changes(s.Bucket).Relocations(ctx, k.Name, place)
+	k := &f.Sinks[i]
+	steps, err := s.relocations(ctx, i)
 	if len(steps) > 0 && len(k.Damage) > 0 {
 		k.Damage = []string{"the new location lacks rows"}
 	}
 	f.Found = append(f.Found, steps...)
 	return err
+}
+
+// relocations returns a step for each edit of the option to of sink i that has not been applied.
+func (s *Reader) relocations(ctx context.Context, i int) ([]change.Step, error) {
+	c := &s.Config.Sinks[i]
+	if c.Place == "" {
+		return nil, nil
+	}
+	return s.Config.Changes(s.Bucket).Relocations(ctx, c.Name, c.Place)
 }
 
 // StoredSteps is a plan that reads only raw's bucket. Its steps cannot be run.
