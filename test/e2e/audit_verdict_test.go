@@ -111,16 +111,18 @@ func TestLargeTableIsAuditedWithoutAScan_Long(t *testing.T) {
 		return harness.Query[int64](l, l.dsn, "select seq_scan from pg_stat_user_tables where relname = 'orders'")[0]
 	}
 	l.exec("update orders set email = 'x' where id = 2 and __kafka_topic <> 'other'")
+	plainCode := 0
 	for _, index := range []string{"select", "create index on orders (__kafka_topic, __kafka_partition, __kafka_offset); analyze orders"} {
 		l.exec(index)
 		before := scans()
-		l.audits(0, "")
+		l.audits(plainCode, "")
 		l.audits(3, "--since last", "3 rows compared with raw, 1 difference")
+		plainCode = 3 // later audits repeat the finding
 		if n := scans() - before; n > 0 {
 			t.Errorf("%d scans after %q", n, index)
 		}
 	}
-	l.audits(0, "--rows", "12000 foreign rows")
+	l.audits(3, "--rows", "12000 foreign rows", "UNREPAIRED DAMAGE")
 }
 
 func TestRepairLeavesOutRowsThatAreNoLongerExpected_Long(t *testing.T) {

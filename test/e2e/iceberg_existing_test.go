@@ -197,16 +197,20 @@ func testValidateFindsMismatches(t *testing.T, l *lakehouse) {
 	f(avroSchemaFile(t, `{"name":"id","type":"long"},{"name":"at","type":"long"}`), 1, "column at has type timestamptz, which cannot store the field's type long")
 	f(avroSchemaFile(t, `{"name":"id","type":"string"}`), 1, "column id has type long")
 	f(avroSchemaFile(t, `{"name":"key","type":"long"}`), 1, "column id is required, but the records have no such field")
+
+	// The table of a topic is checked while the topic is empty, because its JSON records would not decode as Avro.
+	strict := b.node.Streams[0].Sinks
+	l.existing("create", b.topic.Name, `F("id", TimestamptzType())`)
+	b.node.Streams[0].Sinks = l.sink(map[string]any{"table": "sales.{topic}"})
+	f(avroSchemaFile(t, `{"name":"id","type":"long"}`), 1, "column id has type timestamptz")
+	b.node.Streams[0].Sinks = strict
+
 	b.sendValues(`{"key":1}`)
 	f(asked, 1, "all sampled records would be rejected: column id is required")
 	b.sendValues(`{"id":1,"at":1700000000}`)
 	f(asked, 1, "can hold none of the sampled values of field at")
 	b.sendValues(`{"id":2,"at":"2024-01-01T00:00:00Z"}`)
 	f(asked, 0, "")
-
-	l.existing("create", b.topic.Name, `F("id", BooleanType())`)
-	b.node.Streams[0].Sinks = l.sink(map[string]any{"table": "sales.{topic}"})
-	f(avroSchemaFile(t, `{"name":"id","type":"long"}`), 1, "column id has type boolean")
 }
 
 func testValidateSamplesFiles(t *testing.T, l *lakehouse) {

@@ -85,6 +85,7 @@ func auditNamesDifferences(t *testing.T, server *servers.PostgresServer) {
 	b.audit(3, "db items id=1 name changed", "db items id=4 name changed", "db items id=3 missing", "db items id=30 extra")
 	b.twgd(0, "source copy s public.items")
 	b.twgd(0, "run --once")
+	b.audit(0) // ends the findings
 
 	b.exec("ALTER TABLE items ADD stock int DEFAULT 5; ALTER TABLE items ALTER name TYPE text USING upper(name)")
 	b.twgd(6, "audit --values", "rows of table public.items may have changed without events")

@@ -214,13 +214,14 @@ func copyReplacesRows(t *testing.T, server *servers.PostgresServer) {
 	have("1000 new old")
 
 	b.exec("UPDATE docs SET name = 'new' WHERE id = 900")
-	b.twgd(0, "run --once --strict")
+	b.twgd(3, "run --once --strict", "records are lost", "raw accept-gaps") // the table was out of the publication
+	b.twgd(0, "raw accept-gaps --stream s --topic public.docs")
 	have("990 new new")
 	awaitRows(t, b.replica, `SELECT sum(own)::text FROM "public.docs"`, "990")
 	if others := strings.ReplaceAll(b.operations("public.docs"), "r", ""); others != "ue" {
 		t.Errorf("besides the copied rows, the events are %s", others)
 	}
-	b.twgd(0, "audit --end-to-end --accept-gaps") // the table was out of the publication
+	b.twgd(0, "audit --end-to-end --accept-gaps")
 
 	b.exec("DELETE FROM docs WHERE id = 11")
 	b.twgd(0, "run --once --strict")
