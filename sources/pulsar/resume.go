@@ -12,7 +12,8 @@ import (
 
 // A reader starts in three steps. openReader attaches without changing anything. verify looks for
 // lost messages and records them as a gap. Only then does align create or move the subscription,
-// because that destroys the evidence.
+// because that destroys the evidence. A partition of which nothing is stored has no evidence, so
+// openReader creates its subscription.
 
 func (o *origin) openReader(ctx context.Context, p partition, at cursor, deleted bool, prefetch *driver.Prefetch) (*reader, error) {
 	conn, err := o.dialer.DialOwner(ctx, p.String())
@@ -42,7 +43,13 @@ func (r *reader) durable() pulsarconn.Subscription {
 
 func (r *reader) attach(ctx context.Context) (err error) {
 	options := r.temporary(r.cursor.Safe)
-	if durable := r.durable(); durable.Name != "" {
+	switch durable := r.durable(); {
+	case durable.Name == "":
+	case r.cursor.At == pulsarconn.Earliest:
+		// The broker removes the temporary cursor of exists in the background. A durable subscription
+		// that is created before then gets that cursor, and disappears with its consumer.
+		options = durable
+	default:
 		found, err := exists(ctx, r.subscription.conn, durable)
 		if err != nil {
 			return err
