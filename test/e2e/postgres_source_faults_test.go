@@ -223,6 +223,8 @@ func TestPostgresSourceBlocksOnWhatItCannotRead_Long(t *testing.T) {
 	b.twgd(0, "source copy s public.items")
 	b.twgd(1, "run --once", "copying public.items: a row exceeds 100 MiB")
 	b.exec("UPDATE items SET name = 'short' WHERE id = 1")
+	b.twgd(3, "run --once --strict", "records are lost", "raw accept-gaps") // the copy has replaced the oversized change
+	b.twgd(0, "raw accept-gaps --stream s --topic public.items")
 	b.twgd(0, "run --once --strict")
 	b.equal("public.items")
 
