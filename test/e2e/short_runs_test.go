@@ -64,8 +64,9 @@ func TestShortRunsLeaveFewObjects_Long(t *testing.T) {
 
 	// Logs stay for at most 31 s and owner entries for a minute, and a run takes more than half a second.
 	// _changes has the settings of the stream, those of the sink, and the sink's location. _gaps has only the marker "surveyed".
+	// _source has the stream's one subscription.
 	limits := map[string]int{"raw/logs": 260, "raw/owners": 260, "raw/segments": 8, "raw/_runs": 1, "raw/_stream": 1, "raw/_changes": 3, "raw/_audit": 1,
-		"raw/_gaps": 1, "table/data": 35, "table/metadata": 70, "local": 4}
+		"raw/_gaps": 1, "raw/_source": 1, "table/data": 35, "table/metadata": 70, "local": 4}
 	for name, n := range most {
 		if n > limits[name] {
 			t.Errorf("%s had %d objects, want at most %d", name, n, limits[name])
