@@ -235,6 +235,7 @@ func copiesATableThatLeftItsSchema(t *testing.T, server *servers.PostgresServer)
 	b.exec("ALTER TABLE staging.items SET SCHEMA public")
 	b.twgd(3, "run --once --strict", "1 gap recorded")
 	b.equal("public.items")
+	b.twgd(0, "raw accept-gaps --stream s --topic public.items")
 	b.exec("VACUUM (FULL, FREEZE) items, pg_depend")
 	b.twgd(0, "run --once --strict")
 	if got := b.operations("public.items"); got != "rrtr" {
@@ -255,6 +256,7 @@ func reportsATableThatReturnsWithARestriction(t *testing.T, server *servers.Post
 	b.exec("ALTER PUBLICATION twgd DROP TABLE items; DELETE FROM items WHERE id = 1; ALTER PUBLICATION twgd ADD" + restricted)
 	b.twgd(3, "run --once --strict", "1 gap recorded")
 	b.equal("public.items")
+	b.twgd(0, "raw accept-gaps --stream s --topic public.items")
 	b.exec("ALTER PUBLICATION twgd SET TABLE items")
 	b.twgd(0, "run --once --strict")
 }
