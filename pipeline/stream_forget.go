@@ -49,6 +49,10 @@ func (s *Stream) forgetter(o *openStream) *forget.Worker {
 		if o.session.Waits(l.Name()) {
 			opt.Sinks[i].Problem = control.ErrReplaced.Error
 		}
+		opt.Sinks[i].Asking = func(p record.Partition) bool {
+			_, known := l.Coverage(p)
+			return !known && opt.Sinks[i].Problem() == ""
+		}
 		opt.Sinks[i].Covers = func(p record.Partition, offsets record.SpanSet) bool {
 			has, ours := o.owned(context.Background())[p]
 			set, known := l.Coverage(p)

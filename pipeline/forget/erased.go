@@ -11,6 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/process/guard"
+	"github.com/stream-arrow/twgd/internal/process/retry"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/sinks"
 )
@@ -56,8 +57,22 @@ func ReplicaID[T any](ctx context.Context, name string, sink T, topic string) (s
 	return name + "/" + id, err
 }
 
-// identifyTimeout limits how long unreachable replicas delay the erasure of a batch from raw.
+// identifyTimeout limits how long unreachable replicas delay the erasure of a batch from raw. It applies once to their
+// coverage, and once to their IDs.
 const identifyTimeout = 10 * time.Second
+
+// awaitReplicas waits until the coverage of each replica is known. A request that was made while no node was running
+// reaches the worker before the replicas have answered.
+func (w *Worker) awaitReplicas(ctx context.Context, p record.Partition) {
+	ctx, cancel := context.WithTimeout(ctx, identifyTimeout)
+	defer cancel()
+	asking := func(s Sink) bool { return sinks.KeepsLatest(s.Eraser) && s.Asking != nil && s.Asking(p) }
+	for slices.ContainsFunc(w.opt.Sinks, asking) {
+		if retry.Sleep(ctx, 50*time.Millisecond) != nil {
+			return
+		}
+	}
+}
 
 // erasedOf must be called while raw still has the records. It omits a replica that cannot be identified, which
 // only makes the audit more cautious.
@@ -67,12 +82,16 @@ func (w *Worker) erasedOf(ctx context.Context, p record.Partition, records []fou
 		set.Add(record.Span{From: f.Offset, To: f.Offset + 1})
 	}
 	erased := erasedOffsets{Version: erasedVersion, Offsets: set.Spans()}
+	if len(records) == 0 {
+		return erased
+	}
+	w.awaitReplicas(ctx, p)
 	w.calling.Lock()
 	defer w.calling.Unlock()
 	ctx, cancel := context.WithTimeout(guard.Unmetered(ctx), identifyTimeout)
 	defer cancel()
 	for _, s := range w.opt.Sinks {
-		if len(records) > 0 && sinks.KeepsLatest(s.Eraser) && s.Covers(p, set) {
+		if sinks.KeepsLatest(s.Eraser) && s.Covers(p, set) {
 			if id, err := ReplicaID(ctx, s.Name, s.Eraser, p.Topic); err == nil {
 				erased.Replicas = append(erased.Replicas, id)
 			}

@@ -38,6 +38,8 @@ type Sink struct {
 	// Covers reports whether the sink has these offsets, so that no writer holds one any more.
 	Covers func(p record.Partition, offsets record.SpanSet) bool
 
+	// Asking, if set, reports whether Covers is false only because the sink has not said yet what it has of a partition.
+	Asking func(p record.Partition) bool
 	// Problem, if set, returns why the sink accepts no rows, or "".
 	Problem func() string
 	// Files is nil unless the sink writes files.

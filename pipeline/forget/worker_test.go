@@ -269,6 +269,36 @@ func TestOnlyReplicasThatHadTheRecordsCountAsKnowingTheirKeys(t *testing.T) {
 	})
 }
 
+func TestAnErasureWaitsBrieflyForTheCoverageOfReplicas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := storetest.NewFaultBucket()
+		d := newDesk(t, b)
+		d.put(0, 20)
+		started := time.Now()
+		for name, delay := range map[string]time.Duration{"starting": 5 * time.Second, "silent": time.Hour} {
+			asking := func(record.Partition) bool { return time.Since(started) < delay }
+			covers := func(p record.Partition, _ record.SpanSet) bool { return !asking(p) }
+			d.sinks = append(d.sinks, forget.Sink{Name: name, Eraser: replica{d, false}, Covers: covers, Asking: asking})
+		}
+		d.work()
+		time.Sleep(time.Second)
+		r, err := forget.Add(t.Context(), b, "s", "", forget.Selection{Keys: [][]byte{[]byte("3")}})
+		if err == nil {
+			err = d.worker.Work(t.Context())
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		erased, err := forget.ErasedIn(t.Context(), b, "s", []forget.Request{r}, orders)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if starting, silent := erased.UnknownTo("starting/1"), erased.UnknownTo("silent/1"); starting != 0 || silent != 2 {
+			t.Errorf("%d records of the first batch are unknown to the starting replica and %d to the silent one, want 0 and 2", starting, silent)
+		}
+	})
+}
+
 func TestSelection(t *testing.T) {
 	at := func(s int64) time.Time { return time.Unix(s, 0) }
 	r := &record.Record{Key: []byte("k"), Timestamp: 5000}

@@ -380,10 +380,7 @@ func auditDoesNotTrustAReplacedReplica(t *testing.T, server *servers.PostgresSer
 		b := layPostgres(t, server, items+"INSERT INTO items VALUES (3, 'c')", "public.items")
 		b.addLakes()
 		b.twgd(0, "run --once")
-		// An erasure counts only on the replicas whose coverage the node already knows.
-		b.node.Start().WaitUntil("the coverage of the replicas", sourcePatience, func(s harness.StreamStatus) bool {
-			return s.Sink("db").Covers(3) && s.Sink("iceberg").Covers(3) && s.Sink("delta").Covers(3)
-		})
+		b.node.Start()
 		b.twgd(0, "forget --stream s --where _key.id=1 --yes")
 		b.node.Stop()
 		return b
