@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/stream-arrow/twgd/internal/change/permit"
 	"github.com/stream-arrow/twgd/internal/change/remedy"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
@@ -68,15 +67,7 @@ func (a *auditor) seen(p record.Partition, i int) (h *Holding, settled bool) {
 func (a *auditor) findRewrites(ctx context.Context) {
 	a.facts.erasing = a.erasing(ctx)
 	for i, s := range a.Sinks {
-		now, err := a.proofs().Load(ctx, s.Name)
-		if err != nil {
-			continue
-		}
-		running := false
-		if now.Rewriting {
-			running, _ = permit.Running(ctx, a.Bucket, a.Stream)
-		}
-		a.facts.Sinks[i].rewriting = running || now.Rewrite != a.checkpoints[i].Rewrite
+		a.facts.Sinks[i].rewriting, _ = a.proofs().RewrittenSince(ctx, s.Name, a.checkpoints[i])
 	}
 }
 

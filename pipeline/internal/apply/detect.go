@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/change"
-	"github.com/stream-arrow/twgd/internal/change/permit"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/diagnosis"
@@ -83,7 +82,7 @@ func (s *Reader) Detect(ctx context.Context, search Search) (d Detection) {
 func (s *Reader) confirm(ctx context.Context, search Search, first Detection, before proof.Checkpoint) Detection {
 	search.Selected = func(topic string) bool { return slices.Contains(first.topics, topic) }
 	second, lookErr := s.lookAgain(ctx, search)
-	rewritten, proofErr := s.mayBeRewritten(ctx, search.Sink, before)
+	rewritten, proofErr := s.proofs().RewrittenSince(ctx, search.Sink, before)
 	erasing, erasingErr := forget.Pending(ctx, s.Bucket, s.Config.Name)
 	seen := "a table looks damaged (" + strings.Join(first.Details[:min(len(first.Details), 1)], "") + ")"
 	if err := cmp.Or(lookErr, proofErr, erasingErr); err != nil {
@@ -106,21 +105,6 @@ func (s *Reader) confirm(ctx context.Context, search Search, first Detection, be
 	second.Limit = cmp.Or(first.Limit, second.Limit)
 	second.Unchecked = append(first.Unchecked, second.Unchecked...)
 	return second
-}
-
-// mayBeRewritten reports whether a rebuild of a sink is running, or has started or ended since a checkpoint was loaded. A
-// rebuild restarts the stream before it stores its progress, and the lanes then meet the damage that it is about to repair.
-func (s *Reader) mayBeRewritten(ctx context.Context, sink string, before proof.Checkpoint) (bool, error) {
-	now, err := s.proofs().Load(ctx, sink)
-	switch {
-	case err != nil:
-		return false, err
-	case now.Rewrite != before.Rewrite:
-		return true, nil
-	case now.Rewriting: // an interrupted rebuild leaves this set, but its lease ends
-		return permit.Running(ctx, s.Bucket, s.Config.Name)
-	}
-	return false, nil
 }
 
 // sharesCause reports whether two looks have found the same damage in the table of a finding.

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/change/permit"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 )
@@ -90,6 +91,21 @@ func (s Store) Save(ctx context.Context, sink string, c Checkpoint) error {
 		return err
 	}
 	return write(ctx, s.Bucket, s.checkpointKey(sink), c)
+}
+
+// RewrittenSince reports whether a rebuild of a sink is running, or has started or ended since a checkpoint was loaded.
+// A difference that was seen meanwhile may be one that the rebuild has caused or repaired.
+func (s Store) RewrittenSince(ctx context.Context, sink string, before Checkpoint) (bool, error) {
+	now, err := s.Load(ctx, sink)
+	switch {
+	case err != nil:
+		return false, err
+	case now.Rewrite != before.Rewrite:
+		return true, nil
+	case now.Rewriting: // an interrupted rebuild leaves this set, but its lease ends
+		return permit.Running(ctx, s.Bucket, s.Stream)
+	}
+	return false, nil
 }
 
 // Rewrite describes the start or the end of a rebuild.
