@@ -43,6 +43,12 @@ func (q quarter) requestsPerCommit() float64 {
 	return ratios[len(ratios)/2]
 }
 
+// cpuPerCommit returns milliseconds.
+func (q quarter) cpuPerCommit() float64 {
+	first, last := q[0], q[len(q)-1]
+	return 1000 * (last.cpuSeconds - first.cpuSeconds) / (last.commits - first.commits)
+}
+
 // flatCosts must not be higher in the last quarter than in the third, beyond these tolerances.
 var flatCosts = []struct {
 	name   string
@@ -83,6 +89,9 @@ func TestCostsStayFlatWhileTopicsAndSchemasChange(t *testing.T) {
 			t.Errorf("%s: %.1f in the third quarter and %.1f in the last, want at most %.1f", cost.name, third, last, limit)
 		}
 	}
+	// CPU time depends on what else the machine is doing, so it has no limit.
+	t.Logf("CPU milliseconds per commit by quarter: %.1f, %.1f, %.1f, %.1f",
+		quarters[0].cpuPerCommit(), quarters[1].cpuPerCommit(), quarters[2].cpuPerCommit(), quarters[3].cpuPerCommit())
 	connections := levelOf(func(s sample) float64 { return s.connections })(quarters[3])
 	t.Logf("HTTP connections in the last quarter: %.0f", connections)
 	if connections > pooledConnections {

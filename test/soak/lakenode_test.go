@@ -52,8 +52,11 @@ func startLakeNode(t *testing.T) *lakeNode {
 	registry := map[string]any{"name": "main", "confluent": map[string][]string{"urls": {startRegistry(t)}}}
 	n.Node = suite.Node(t, "lakes", stream)
 	n.Registries = []any{registry}
+	// Each sample prints the heap profile, which keeps every stack that has ever allocated. That would take ever more of
+	// the node's CPU time, so allocations are only recorded on request.
+	n.Env = map[string]string{"GODEBUG": "memprofilerate=0"}
 	if *profiles != "" {
-		n.Env = map[string]string{"GODEBUG": "memprofilerate=65536"} // the default is too coarse for a small heap
+		n.Env["GODEBUG"] = "memprofilerate=65536" // the default is too coarse for a small heap
 	}
 	n.Start()
 	return n
@@ -76,6 +79,7 @@ type sample struct {
 	connections       float64 // of its HTTP clients
 	goroutines, files float64 // without those of the connections
 	requests, commits float64 // since its start
+	cpuSeconds        float64 // likewise
 }
 
 // pooledConnections is how many idle connections the clients of the bucket and of the catalog keep at most. The pools
@@ -91,6 +95,7 @@ func (n *lakeNode) sample() sample {
 		heap:        n.liveHeap(),
 		requests:    float64(n.bucket.Traffic().All.Requests) + float64(n.catalogRequests.Load()),
 		commits:     n.Metric("twg_sink_write_seconds_count"),
+		cpuSeconds:  n.Metric("process_cpu_seconds_total"),
 	}
 }
 
