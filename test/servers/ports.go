@@ -39,16 +39,31 @@ func (p *ports) try(number int) {
 	if err != nil {
 		return
 	}
-	// A child that is forked while the probe is open would keep the port bound until it calls exec.
-	syscall.ForkLock.RLock()
-	defer syscall.ForkLock.RUnlock()
-	probe, err := net.Listen("tcp", loopback(number))
+	probe, err := bindProbe(number)
 	if err != nil {
 		hold.Close()
 		return
 	}
-	probe.Close()
+	syscall.Close(probe)
 	p.numbers, p.held = append(p.numbers, number), append(p.held, hold)
+}
+
+// bindProbe returns a socket that is bound to a port, or an error if the port is in use. The socket does not listen, so
+// it does not keep a server from the port. That matters because a child that is forked meanwhile has a copy of it.
+func bindProbe(number int) (int, error) {
+	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return 0, err
+	}
+	err = syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1)
+	if err == nil {
+		err = syscall.Bind(fd, &syscall.SockaddrInet4{Port: number, Addr: [4]byte{127, 0, 0, 1}})
+	}
+	if err != nil {
+		syscall.Close(fd)
+		return 0, err
+	}
+	return fd, nil
 }
 
 func (p *ports) release() {
