@@ -480,7 +480,7 @@ func (a *auditor) holdings(ctx context.Context) error {
 			return err
 		}
 	}
-	return a.eachPartition(ctx, func(ctx context.Context, f *PartitionFacts) error {
+	return a.eachPartition(asof.Now(ctx), func(ctx context.Context, f *PartitionFacts) error {
 		if f.Chain == nil {
 			return nil
 		}

@@ -45,7 +45,8 @@ func (a *auditor) sinkFacts(i int) *SinkFacts {
 }
 
 // readDeleted reads what a file sink has deleted. It comes after the listing of the files, which may lack
-// some that were deleted meanwhile.
+// some that were deleted meanwhile. The caller marks ctx with asof.Now after that listing, because raw would otherwise
+// answer from what it has read a few seconds earlier.
 func (a *auditor) readDeleted(ctx context.Context, i int, f *PartitionFacts) {
 	if ranges := a.Sinks[i].Ranges; ranges != nil && f.Chain != nil {
 		state, err := ranges.State(ctx, f.Partition)

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/objstore/asof"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/internal/text/plural"
 	"github.com/stream-arrow/twgd/pipeline/internal/expiry"
@@ -46,7 +47,7 @@ func (a *auditor) floor(i int, f *PartitionFacts) int64 {
 
 // rereadDeleted adds the files or rows that sink i has deleted since the audit began.
 func (a *auditor) rereadDeleted(ctx context.Context, i int, f *PartitionFacts) {
-	a.readDeleted(ctx, i, f)
+	a.readDeleted(asof.Now(ctx), i, f)
 	if s := a.Sinks[i]; s.Retain > 0 {
 		floor, err := expiry.Store{Bucket: a.Bucket, Stream: a.Stream, Sink: s.Name}.Highest(ctx, f.Partition)
 		a.sinkFault(i, err)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stream-arrow/twgd/internal/format/avrofile"
 	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/objstore/asof"
 	"github.com/stream-arrow/twgd/internal/record"
 )
 
@@ -21,9 +22,9 @@ type Edit = func(state string) (next string, changed bool)
 
 // SinkState returns what a sink has of p, in its own words: a line of text that lies beside the chain
 // and changes with it from one process to the next. What this process has not stored yet is missing,
-// and the state of a chain that another one writes may be some seconds old.
+// and the state of a chain that another one writes may be some seconds old, but not older than asof.Now.
 func (s *Store) SinkState(ctx context.Context, p record.Partition, sink string) (string, error) {
-	all, err := s.medium.states(ctx, s.id(p), noteEvery)
+	all, err := s.medium.states(ctx, s.id(p), asof.AgeOrLimit(ctx, noteEvery))
 	if err != nil {
 		return "", fmt.Errorf("reading the state of sink %s for %v: %w", sink, p, err)
 	}

@@ -21,3 +21,11 @@ func Age(ctx context.Context, limit time.Duration) time.Duration {
 	}
 	return min(time.Since(marked), limit)
 }
+
+// AgeOrLimit is Age for reads that normally accept an old listing. It returns the limit for a context without a mark.
+func AgeOrLimit(ctx context.Context, limit time.Duration) time.Duration {
+	if ctx.Value(key{}) == nil {
+		return limit
+	}
+	return Age(ctx, limit)
+}
