@@ -157,7 +157,7 @@ race: race-build
 ##   race-extra     the same for test support, slow tests, and packages that start no goroutines
 .PHONY: race-extra
 race-extra: race-build
-	CGO_ENABLED=1 $(UNIT) -race $(shell printf '%s\n' $(filter-out $(RACE),$(ALL)) | grep -Ev '$(PURE)')
+	CGO_ENABLED=1 $(UNIT) -timeout 60m -race $(shell printf '%s\n' $(filter-out $(RACE),$(ALL)) | grep -Ev '$(PURE)')
 	CGO_ENABLED=1 $(UNIT) -timeout 60m -race -run '$(RACE_LATER)' $(RACE)
 
 # Fills the build cache for race, without linking or running anything.
