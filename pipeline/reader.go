@@ -159,7 +159,10 @@ func (s *RawReader) Audit(ctx context.Context, o audit.Options) (_ audit.Report,
 		}
 	}
 	if err == nil && !o.SkipSource && len(o.SkipSinks) == 0 {
-		former, _ := s.FormerRows(ctx) // the report names what is unreachable
+		former, failed := s.FormerRows(ctx)
+		if failed != nil {
+			former = append(former, "the sinks were not searched for rows of streams that are no longer configured: "+failed.Error())
+		}
 		report.Notes = append(report.Notes, former...)
 	}
 	return report, err

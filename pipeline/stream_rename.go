@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/objstore"
@@ -55,9 +56,12 @@ func (s *RawReader) probeRenames(ctx context.Context) error {
 	return &sinks.Error{Kind: sinks.Blocked, Reason: steps[0].Blocked}
 }
 
+// formerRowsTimeout limits FormerRows, which opens every sink for each stream in raw that is not configured.
+const formerRowsTimeout = time.Minute
+
 // FormerRows describes the rows in the stream's destinations that a stream which is not configured has loaded from the same source.
 func (s *RawReader) FormerRows(ctx context.Context) (texts []string, _ error) {
-	ctx, cancel := context.WithTimeout(ctx, warningsTimeout)
+	ctx, cancel := context.WithTimeout(ctx, formerRowsTimeout)
 	defer cancel()
 	found, err := s.Config.renameChecker(s.Bucket).FindFormerRows(ctx)
 	for _, f := range found {

@@ -123,6 +123,17 @@ func TestNewStreamMayShareADestinationOnPurpose_Slow(t *testing.T) {
 	l.ok("plan")
 }
 
+func TestAuditSaysThatItCouldNotLookForRowsOfFormerStreams_Slow(t *testing.T) {
+	l := newIdentityLab(t, false)
+	l.load("a", 0, 2)
+	former := filepath.Join(l.dir, "raw", "former")
+	l.must(os.CopyFS(former, os.DirFS(filepath.Join(l.dir, "raw", "orders"))))
+	origin := filepath.Join(former, "_origin")
+	l.must(os.Remove(origin))
+	l.must(os.Symlink(origin, origin)) // a link to itself is unreadable for root too
+	l.says(exit.Done, "the sinks were not searched for rows of streams that are no longer configured", "audit")
+}
+
 // sendAt produces records that all have one timestamp, so that only their position orders them.
 func sendAt(l *lab, at time.Time, ids ...int) {
 	for _, id := range ids {
