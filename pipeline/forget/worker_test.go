@@ -237,6 +237,25 @@ func (r replica) TableID(ctx context.Context, _ string) (string, error) {
 	return "1", nil
 }
 
+// eraseKey lets the worker erase the records of a key, and returns what it has noted of them.
+func eraseKey(t *testing.T, b *storetest.FaultBucket, d *desk, key string) forget.Erased {
+	t.Helper()
+	d.work()
+	time.Sleep(time.Second)
+	r, err := forget.Add(t.Context(), b, "s", "", forget.Selection{Keys: [][]byte{[]byte(key)}})
+	if err == nil {
+		err = d.worker.Work(t.Context())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	erased, err := forget.ErasedIn(t.Context(), b, "s", []forget.Request{r}, orders)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return erased
+}
+
 func TestOnlyReplicasThatHadTheRecordsCountAsKnowingTheirKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := storetest.NewFaultBucket()
@@ -248,19 +267,7 @@ func TestOnlyReplicasThatHadTheRecordsCountAsKnowingTheirKeys(t *testing.T) {
 			}
 			d.sinks = append(d.sinks, forget.Sink{Name: name, Eraser: replica{d, name == "down"}, Covers: covers})
 		}
-		d.work()
-		time.Sleep(time.Second)
-		r, err := forget.Add(t.Context(), b, "s", "", forget.Selection{Keys: [][]byte{[]byte("3")}})
-		if err == nil {
-			err = d.worker.Work(t.Context())
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		erased, err := forget.ErasedIn(t.Context(), b, "s", []forget.Request{r}, orders)
-		if err != nil {
-			t.Fatal(err)
-		}
+		erased := eraseKey(t, b, d, "3")
 		for sinks, want := range map[string]int64{"": 4, "lake": 4, "behind/1": 2, "current/1": 0, "behind/1 current/1": 0, "current/2": 4, "down/1": 4} { // in batches of two
 			if got := erased.UnknownTo(strings.Fields(sinks)...); got != want {
 				t.Errorf("%d records are unknown to %q, want %d", got, sinks, want)
@@ -280,19 +287,7 @@ func TestAnErasureWaitsBrieflyForTheCoverageOfReplicas(t *testing.T) {
 			covers := func(p record.Partition, _ record.SpanSet) bool { return !asking(p) }
 			d.sinks = append(d.sinks, forget.Sink{Name: name, Eraser: replica{d, false}, Covers: covers, Asking: asking})
 		}
-		d.work()
-		time.Sleep(time.Second)
-		r, err := forget.Add(t.Context(), b, "s", "", forget.Selection{Keys: [][]byte{[]byte("3")}})
-		if err == nil {
-			err = d.worker.Work(t.Context())
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		erased, err := forget.ErasedIn(t.Context(), b, "s", []forget.Request{r}, orders)
-		if err != nil {
-			t.Fatal(err)
-		}
+		erased := eraseKey(t, b, d, "3")
 		if starting, silent := erased.UnknownTo("starting/1"), erased.UnknownTo("silent/1"); starting != 0 || silent != 2 {
 			t.Errorf("%d records of the first batch are unknown to the starting replica and %d to the silent one, want 0 and 2", starting, silent)
 		}
