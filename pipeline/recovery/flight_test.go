@@ -123,7 +123,7 @@ func TestOrderedSinkHasOneLeaseForEachPartitionInFlight(t *testing.T) {
 		time.Sleep(time.Minute)
 		held, release := s.holdCommits()
 		asked := s.leases.asked()
-		a := s.start(options{node: "a", reader: true, lane: lane.Options{Roll: sinks.Roll{Age: time.Minute}},
+		a := s.start(options{node: "a", reader: true, surveyed: true, lane: lane.Options{Roll: sinks.Roll{Age: time.Minute}},
 			agent: recovery.Options{Owners: func() map[record.Partition]string { return nil }}})
 		held()
 		live, asked, working := s.leases.live(), s.leases.asked()-asked, a.agent.Backlog().Working
