@@ -217,10 +217,12 @@ func (o *operator) acceptLosses() {
 	for t := range o.irreparable {
 		o.audit()
 		delete(o.irreparable, t)
+		o.accepting[t]++
 		o.insist("a loss to be accepted", func() bool {
 			code := o.twgd(o.anyMachine(), "sink rebuild --partial --allow-loss "+t.sinkName())
 			return code == 0 || code == exit.Audit // it has left the other rows that are older than raw
 		})
+		o.accepting[t]--
 	}
 }
 

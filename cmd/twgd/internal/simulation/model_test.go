@@ -96,6 +96,8 @@ type model struct {
 	destroyed map[sighting]bool
 	// irreparable has the tables that were damaged under a retention, until the operator has accepted the loss.
 	irreparable map[table]bool
+	// accepting counts the operators that are accepting such a loss. Until they have finished, a finding about the table is true.
+	accepting map[table]int
 
 	accidents   int  // so far
 	missedApply bool // a node may have been suspended or cut off during one
@@ -104,7 +106,7 @@ type model struct {
 
 func newModel(topics int, replica format) model {
 	return model{revisions: []settings{{Factor: 1, Type: "bigint", Topics: topics, Replica: replica}},
-		damaged: map[table]bool{}, destroyed: map[sighting]bool{}, irreparable: map[table]bool{}}
+		damaged: map[table]bool{}, destroyed: map[sighting]bool{}, irreparable: map[table]bool{}, accepting: map[table]int{}}
 }
 
 func (m *model) latest() int       { return len(m.revisions) - 1 }
