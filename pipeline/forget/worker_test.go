@@ -238,18 +238,18 @@ func (r replica) TableID(ctx context.Context, _ string) (string, error) {
 }
 
 // eraseKey lets the worker erase the records of a key, and returns what it has noted of them.
-func eraseKey(t *testing.T, b *storetest.FaultBucket, d *desk, key string) forget.Erased {
+func eraseKey(t *testing.T, d *desk, key string) forget.Erased {
 	t.Helper()
 	d.work()
 	time.Sleep(time.Second)
-	r, err := forget.Add(t.Context(), b, "s", "", forget.Selection{Keys: [][]byte{[]byte(key)}})
+	r, err := forget.Add(t.Context(), d.bucket, "s", "", forget.Selection{Keys: [][]byte{[]byte(key)}})
 	if err == nil {
 		err = d.worker.Work(t.Context())
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	erased, err := forget.ErasedIn(t.Context(), b, "s", []forget.Request{r}, orders)
+	erased, err := forget.ErasedIn(t.Context(), d.bucket, "s", []forget.Request{r}, orders)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -258,8 +258,7 @@ func eraseKey(t *testing.T, b *storetest.FaultBucket, d *desk, key string) forge
 
 func TestOnlyReplicasThatHadTheRecordsCountAsKnowingTheirKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := storetest.NewFaultBucket()
-		d := newDesk(t, b)
+		d := newDesk(t, storetest.NewFaultBucket())
 		d.put(0, 20)
 		for name, end := range map[string]int64{"current": 20, "behind": 15, "down": 20} {
 			covers := func(_ record.Partition, offsets record.SpanSet) bool {
@@ -267,7 +266,7 @@ func TestOnlyReplicasThatHadTheRecordsCountAsKnowingTheirKeys(t *testing.T) {
 			}
 			d.sinks = append(d.sinks, forget.Sink{Name: name, Eraser: replica{d, name == "down"}, Covers: covers})
 		}
-		erased := eraseKey(t, b, d, "3")
+		erased := eraseKey(t, d, "3")
 		for sinks, want := range map[string]int64{"": 4, "lake": 4, "behind/1": 2, "current/1": 0, "behind/1 current/1": 0, "current/2": 4, "down/1": 4} { // in batches of two
 			if got := erased.UnknownTo(strings.Fields(sinks)...); got != want {
 				t.Errorf("%d records are unknown to %q, want %d", got, sinks, want)
@@ -278,8 +277,7 @@ func TestOnlyReplicasThatHadTheRecordsCountAsKnowingTheirKeys(t *testing.T) {
 
 func TestAnErasureWaitsBrieflyForTheCoverageOfReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := storetest.NewFaultBucket()
-		d := newDesk(t, b)
+		d := newDesk(t, storetest.NewFaultBucket())
 		d.put(0, 20)
 		started := time.Now()
 		for name, delay := range map[string]time.Duration{"starting": 5 * time.Second, "silent": time.Hour} {
@@ -287,7 +285,7 @@ func TestAnErasureWaitsBrieflyForTheCoverageOfReplicas(t *testing.T) {
 			covers := func(p record.Partition, _ record.SpanSet) bool { return !asking(p) }
 			d.sinks = append(d.sinks, forget.Sink{Name: name, Eraser: replica{d, false}, Covers: covers, Asking: asking})
 		}
-		erased := eraseKey(t, b, d, "3")
+		erased := eraseKey(t, d, "3")
 		if starting, silent := erased.UnknownTo("starting/1"), erased.UnknownTo("silent/1"); starting != 0 || silent != 2 {
 			t.Errorf("%d records of the first batch are unknown to the starting replica and %d to the silent one, want 0 and 2", starting, silent)
 		}
