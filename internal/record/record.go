@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"iter"
 	"strconv"
@@ -273,6 +274,9 @@ func (p Partition) Path() string {
 	}
 	return string(b)
 }
+
+// ErrForeignFolder means that a folder in raw has a name that Path does not write.
+var ErrForeignFolder = errors.New("unexpected folder in the raw store")
 
 // ParsePath parses the result of Path; shortID is the result of ShortTopicID. It accepts only what
 // Path writes, so that each partition has one name.

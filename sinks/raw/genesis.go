@@ -199,7 +199,7 @@ func (m *files) partitions(ctx context.Context, known bool) (out []record.Partit
 func (m *files) identify(ctx context.Context, path string) (record.Partition, error) {
 	dir := m.stream + "/" + path
 	if _, _, _, _, err := record.ParsePath(path); err != nil {
-		return record.Partition{}, fmt.Errorf("unexpected folder in the raw store: %w", err)
+		return record.Partition{}, fmt.Errorf("%w: %w", record.ErrForeignFolder, err)
 	}
 	b, err := m.bucket.Read(ctx, dir+"/_genesis")
 	if errors.Is(err, objstore.ErrNotFound) {

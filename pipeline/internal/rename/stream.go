@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/stream-arrow/twgd/internal/ability"
+	"github.com/stream-arrow/twgd/internal/format/avrofile"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/earlier"
@@ -79,7 +80,10 @@ func (c *Checker) rowsOfStream(ctx context.Context, id string) (found []FormerRo
 // chainsOfSource returns the chains of stream id that the configured source would read again. certain is false if only
 // the source's kind is known to match.
 func (c *Checker) chainsOfSource(ctx context.Context, store *raw.Store, id string) (chains []record.Partition, certain bool, _ error) {
-	chains, _ = store.Partitions(ctx) // the folder may be corrupt, or not that of a stream
+	chains, err := store.Partitions(ctx)
+	if err != nil && !isUnusableFolder(err) {
+		return nil, false, err
+	}
 	if len(chains) == 0 {
 		return nil, false, nil
 	}
@@ -102,6 +106,12 @@ func (c *Checker) chainsOfSource(ctx context.Context, store *raw.Store, id strin
 	cluster, err := clustered.Cluster(ctx)
 	topics := record.TopicNames(cluster.Partitions)
 	return slices.DeleteFunc(chains, func(p record.Partition) bool { return !slices.Contains(topics, p.Topic) }), true, err
+}
+
+// isUnusableFolder reports whether a listing has failed because its folder is corrupt, is not that of a stream, or belongs
+// to another deployment.
+func isUnusableFolder(err error) bool {
+	return errors.Is(err, avrofile.ErrDamaged) || errors.Is(err, record.ErrForeignFolder) || errors.Is(err, objstore.ErrPermission)
 }
 
 // hasRowsOf reports whether stream id has written these chains to the destination of sink i. Unrelated streams often share
