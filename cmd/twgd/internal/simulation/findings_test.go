@@ -106,7 +106,7 @@ func (w *world) inspectFindings() *violation {
 		}
 	}
 	for _, a := range w.log.periods {
-		if a.to.IsZero() && !w.damaged[a.table] && !w.irreparable[a.table] && w.accepting[a.table] == 0 {
+		if a.to.IsZero() && !w.damaged[a.table] && !w.irreparable[a.table] && !w.awaitsAcceptance(a.table) {
 			a.to = time.Now()
 		}
 	}

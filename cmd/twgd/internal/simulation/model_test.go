@@ -96,7 +96,7 @@ type model struct {
 	destroyed map[sighting]bool
 	// irreparable has the tables that were damaged under a retention, until the operator has accepted the loss.
 	irreparable map[table]bool
-	// accepting counts the operators that are accepting such a loss. Until they have finished, a finding about the table is true.
+	// accepting counts the operators that are accepting such a loss.
 	accepting map[table]int
 
 	accidents   int  // so far
@@ -127,6 +127,11 @@ func (m *model) noteDestroyed(t table, rows []row) {
 // beyondRepair reports whether a row was destroyed, and raw may no longer have its record.
 func (m *model) beyondRepair(t table, e *entry) bool {
 	return m.destroyed[sighting{t, e.ID}] && m.mayHaveExpired(e, time.Now())
+}
+
+// awaitsAcceptance reports whether a table lacks rows that no repair can restore, while an operator is accepting that loss.
+func (m *model) awaitsAcceptance(t table) bool {
+	return m.accepting[t] > 0 && slices.ContainsFunc(m.ledger, func(e *entry) bool { return m.beyondRepair(t, e) })
 }
 
 // mayHideAddresses reports whether a row may be older than raw and masked, so that no search by address can judge it.
