@@ -11,6 +11,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/table/tabledef"
+	"github.com/stream-arrow/twgd/pipeline/audit"
 	"github.com/stream-arrow/twgd/pipeline/internal/apply"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/pipeline/schema"
@@ -115,6 +116,16 @@ func (p parts) Emptied(ctx context.Context, r *apply.Reader, sink string) bool {
 	// Other errors say that all records were rejected, or that the sink cannot be compared before it is rebuilt.
 	_, err := p.reader(r).auditEmptySink(ctx, p.index(sink))
 	return errors.Is(err, errEmptied)
+}
+
+func (p parts) CountOldRows(ctx context.Context, r *apply.Reader, sink string) ([]change.Finding, bool, error) {
+	count, err := p.reader(r).countRows(ctx, p.index(sink))
+	if err != nil {
+		return nil, false, err
+	}
+	missing := slices.DeleteFunc(missingRows(count), func(f change.Finding) bool { return f.Kind != change.OldRowsMissing })
+	isComplete := func(v audit.SinkVerdict) bool { return v.Name == sink && v.OldRowsCounted }
+	return missing, slices.ContainsFunc(count.Report.Sinks, isComplete), nil
 }
 
 func (p parts) Renames(ctx context.Context, r *apply.Reader) ([]change.Step, error) {

@@ -138,29 +138,56 @@ func (f Finding) spans(raw map[record.Partition]record.Span, k *Sink) Spans {
 }
 
 // Outlived returns the findings that replace those ended ones whose first wrong row is older than raw by now. No check has
-// compared that row again, and no repair has written it. raw has the offsets of each partition when the check began.
+// compared that row again, and no repair has written it. raw has the offsets of each partition that the check could read.
 func Outlived(ended []Finding, raw map[record.Partition]record.Span) (successors []Finding) {
 	for _, f := range ended {
-		if f.Oldest == nil || f.Partition == nil {
+		if f.Oldest == nil {
 			continue
 		}
-		var starts []int64 // a topic that was created again has several partitions with one number
-		for p, span := range raw {
-			if p.Topic == f.Topic && p.Number == *f.Partition {
-				starts = append(starts, span.From)
-			}
+		if expired := f.olderThanRaw(*f.Oldest, raw); !expired.Empty() {
+			successors = append(successors, f.Successor(expired))
 		}
-		if len(starts) == 0 || slices.Min(starts) <= *f.Oldest {
-			continue
-		}
-		expired := record.Span{From: *f.Oldest, To: slices.Min(starts)}
-		if f.Span != nil {
-			expired = expired.Intersect(*f.Span)
-		}
-		successors = append(successors, Finding{Kind: OldRowsWrong, Sink: f.Sink, Topic: f.Topic, Partition: f.Partition, Span: &expired,
-			Depth: Unprovable, Detector: f.Detector, At: f.At})
 	}
 	return successors
+}
+
+// Successor returns the finding that replaces f for some offsets whose records raw has deleted before a repair.
+func (f Finding) Successor(expired record.Span) Finding {
+	return Finding{Kind: OldRowsWrong, Sink: f.Sink, Topic: f.Topic, Partition: f.Partition, Span: &expired,
+		Depth: Unprovable, Detector: f.Detector, At: f.At}
+}
+
+// MissingBeforeRaw returns the offsets older than raw in a span that was found to lack rows. Only a count can tell whether
+// those rows are still missing. The result is empty for a finding that names its first wrong row, which Outlived handles.
+func (f Finding) MissingBeforeRaw(raw map[record.Partition]record.Span) record.Span {
+	if f.Kind != Lost && f.Kind != RowsMissing || f.Span == nil || f.Oldest != nil {
+		return record.Span{}
+	}
+	return f.olderThanRaw(f.Span.From, raw)
+}
+
+// olderThanRaw returns the offsets of a finding, beginning with first, that precede raw.
+func (f Finding) olderThanRaw(first int64, raw map[record.Partition]record.Span) record.Span {
+	var starts []int64 // a topic that was created again has several partitions with one number
+	for p, span := range raw {
+		if f.Partition != nil && p.Topic == f.Topic && p.Number == *f.Partition {
+			starts = append(starts, span.From)
+		}
+	}
+	if len(starts) == 0 || slices.Min(starts) <= first {
+		return record.Span{}
+	}
+	expired := record.Span{From: first, To: slices.Min(starts)}
+	if f.Span != nil {
+		return expired.Intersect(*f.Span)
+	}
+	return expired
+}
+
+// IsRestatedBy reports whether a finding about missing old rows includes some offsets of f.
+func (f Finding) IsRestatedBy(old Finding) bool {
+	a, b := f.Subject(), old.Subject()
+	return b.Kind == OldRowsMissing && a.Sink == b.Sink && a.Topic == b.Topic && a.Partition == b.Partition && a.Span.Overlaps(b.Span)
 }
 
 // Repairs reports whether a rewrite of some offsets of a sink includes all that a finding concerns.

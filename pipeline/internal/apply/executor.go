@@ -266,7 +266,7 @@ func (a *executor) rewrite(ctx context.Context, s *change.Step) (outcome string,
 		err = permit.Confirm(ctx, a.Config.Name)
 	}
 	if err == nil {
-		err = a.endFindings(ctx, s.Sink, known, began, &result, p.accepted)
+		err = a.endFindings(ctx, r, s.Sink, known, began, &result, p.accepted)
 	}
 	if err != nil {
 		err = errors.Join(err, a.reportIfOvertaken(ctx, s.Sink))

@@ -2,6 +2,7 @@ package apply
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -82,6 +83,7 @@ func (s *Reader) recordFindings(ctx context.Context, found []change.Finding) err
 // finishedJob is a job that has run to its end.
 type finishedJob struct {
 	offsets  rebuild.Offsets // that it was asked to write
+	written  rebuild.Offsets // those that raw still had
 	problems change.Problems
 }
 
@@ -91,9 +93,9 @@ func (r *rebuilder) finishedJob() finishedJob {
 		problems = slices.DeleteFunc(problems, func(p change.Problem) bool { return p.Kind == change.Expired })
 	}
 	if r.job.Spans == nil {
-		return finishedJob{rebuild.AllOffsets(r.job.Partitions), problems}
+		return finishedJob{rebuild.AllOffsets(r.job.Partitions), r.job.Rewritten, problems}
 	}
-	return finishedJob{r.job.Spans, problems}
+	return finishedJob{r.job.Spans, r.job.Rewritten, problems}
 }
 
 // rewritten returns the offsets of the jobs that have had no other problems than the accepted ones.
@@ -114,7 +116,7 @@ func (r *Result) rewritten(accepted change.Problems) change.Spans {
 
 // endFindings removes the findings that precede a rewrite, and all of whose offsets it has written. known is the state when
 // the rewrite began. Unmasked rows are repaired once all rows follow the configuration.
-func (a *executor) endFindings(ctx context.Context, sink string, known standing.State, began time.Time, result *Result, accepted change.Problems) error {
+func (a *executor) endFindings(ctx context.Context, r *Reader, sink string, known standing.State, began time.Time, result *Result, accepted change.Problems) error {
 	current, err := a.Config.Findings(a.Bucket).Load(ctx)
 	if err != nil {
 		return err
@@ -130,7 +132,10 @@ func (a *executor) endFindings(ctx context.Context, sink string, known standing.
 	if len(repaired) == 0 {
 		return nil
 	}
-	outlived := change.Outlived(repaired, a.facts.Raw)
+	outlived, err := a.outlived(ctx, r, sink, repaired, result)
+	if err != nil {
+		return fmt.Errorf("checking the rows that raw no longer has: %w", err)
+	}
 	after, err := a.Config.Findings(a.Bucket).Record(ctx, standing.Check{Found: outlived, Ended: repaired})
 	result.unreached = append(result.unreached, slices.DeleteFunc(outlived, after.Excuses)...)
 	return err

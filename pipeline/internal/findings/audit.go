@@ -14,6 +14,7 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/audit"
 	"github.com/stream-arrow/twgd/pipeline/internal/gaps"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
+	"github.com/stream-arrow/twgd/sinks"
 )
 
 // Audit is a finished audit. Its methods do no I/O.
@@ -124,6 +125,8 @@ func (a Audit) Disproves(f change.Finding) bool {
 		return a.Report.SettlesSnapshot(f)
 	case f.Reach == change.SourceRecords:
 		return o.EndToEnd && o.Sample == audit.Sample{} && o.Since.IsZero() && !a.hindered(f.Sink, "source")
+	case v != nil && !v.OldRowsCounted && a.needsCount(f):
+		return false
 	case f.Kind == change.Lost: // every audit compares all of the coverage
 		return true
 	case f.Kind == change.OldRowsMissing:
@@ -133,6 +136,17 @@ func (a Audit) Disproves(f change.Finding) bool {
 	}
 	// Of the offsets before Since, an audit compares only those in which values have differed.
 	return a.SawAll(f.Sink) && (o.Since.IsZero() || f.Depth == change.Values)
+}
+
+// needsCount reports whether some rows that a finding calls missing may be older than raw by now, and the audit has not
+// reported them as such. A replica has no counts of old rows.
+func (a Audit) needsCount(f change.Finding) bool {
+	isReplica := func(s audit.Sink) bool { return s.Name == f.Sink && sinks.KeepsLatest(s.Sink) }
+	restates := func(found audit.Finding) bool {
+		stored, _ := a.Stored(found)
+		return f.IsRestatedBy(stored)
+	}
+	return !f.MissingBeforeRaw(a.extents()).Empty() && !slices.ContainsFunc(a.Options.Sinks, isReplica) && !slices.ContainsFunc(a.Report.Findings, restates)
 }
 
 // Amend makes the report agree with the state that follows the audit. Findings that a user has accepted become notes, and

@@ -64,6 +64,31 @@ func TestAuditDisprovesOnlyWhatItHasCovered(t *testing.T) {
 	}
 }
 
+func TestAuditEndsALossOlderThanRawOnlyIfItCountsOrRestatesIt(t *testing.T) {
+	lost := change.Finding{Kind: change.Lost, Sink: "db", Topic: "a", Partition: new(int32), Span: &record.Span{From: 4, To: 6}}
+	missingIn := func(span record.Span) []audit.Finding {
+		return []audit.Finding{{Kind: change.OldRowsMissing, Sink: "db", Topic: "a", Partition: new(int32), Span: &span}}
+	}
+	for name, c := range map[string]struct {
+		genesis   int64
+		counted   bool
+		found     []audit.Finding
+		disproved bool
+	}{
+		"raw has the records":      {genesis: 4, disproved: true},
+		"raw has deleted one":      {genesis: 5},
+		"the old rows are counted": {genesis: 9, counted: true, disproved: true},
+		"the audit restates it":    {genesis: 9, found: missingIn(record.Span{To: 9}), disproved: true},
+		"it finds another loss":    {genesis: 9, found: missingIn(record.Span{To: 4})},
+	} {
+		a := Audit{Options: &audit.Options{}, Report: &audit.Report{Findings: c.found, Sinks: []audit.SinkVerdict{{Name: "db", OldRowsCounted: c.counted}},
+			Partitions: []audit.PartitionReport{{Topic: "a", Raw: &audit.RawReport{Genesis: c.genesis, Next: 20}}}}}
+		if got := a.Disproves(lost); got != c.disproved {
+			t.Errorf("%s: the finding is disproved: %v", name, got)
+		}
+	}
+}
+
 func TestFailedVerdictLastsExactlyAsLongAsItsFindings(t *testing.T) {
 	failed := verdicts.Verdict{State: verdicts.Failed, Repairable: true, Entry: new(int64(2))}
 	withFault := failed

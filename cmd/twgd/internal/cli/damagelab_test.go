@@ -203,7 +203,14 @@ func (l *damageLab) oldestFile() string {
 // expireRaw loads records until raw has deleted the first ones of the topic that is hit.
 func (l *damageLab) expireRaw() {
 	l.Helper()
-	l.raw, l.stream = ", fold: 1s, retain: 1ms", "audit: {every: 1d}" // without audits, retention counts no rows
+	l.stream = "audit: {every: 1d}" // without audits, retention counts no rows
+	expireRawUncounted(l)
+}
+
+// expireRawUncounted is expireRaw for a stream that keeps its setting for audits.
+func expireRawUncounted(l *damageLab) {
+	l.Helper()
+	l.raw = ", fold: 1s, retain: 1ms"
 	for range 30 {
 		l.load()
 		if chains := decode[[]chainInfo](l.lab, exit.Done, "raw", "ls", "--topic", hit, "-c", l.file); chains[0].Genesis > 0 {

@@ -1,0 +1,62 @@
+package cli
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+)
+
+// This file tests findings whose records raw deletes before a repair.
+
+// newOutlivedLab returns a stream with Parquet files, whose oldest one an audit has reported as lost.
+func newOutlivedLab(t *testing.T) *damageLab {
+	l := newDamageLab(t, "parquet", parquetFolders)
+	l.raw, l.stream = ", retain: 30d", "audit: {every: 1d}" // as expireRaw leaves them
+	then(loadMore, loadMore, moveFileAway, audits(""))(l)
+	return l
+}
+
+// promptWatcher is the error output of a command. It calls onPrompt when the command asks a question.
+type promptWatcher struct {
+	bytes.Buffer
+	onPrompt func()
+}
+
+func (w *promptWatcher) Write(text []byte) (int, error) {
+	if bytes.HasSuffix(text, []byte("[y/N] ")) {
+		w.onPrompt()
+	}
+	return w.Buffer.Write(text)
+}
+
+func TestApplyReportsLostRowsWhoseRecordsExpireAfterItsPlan_Slow(t *testing.T) {
+	t.Parallel()
+	l := newOutlivedLab(t)
+	var stdout bytes.Buffer
+	stderr := &promptWatcher{onPrompt: l.expireRaw}
+	cmd := standard.root()
+	cmd.SetArgs([]string{"apply", "--partial", "-c", l.file})
+	cmd.SetIn(strings.NewReader("y\n"))
+	cmd.SetOut(&stdout)
+	cmd.SetErr(stderr)
+	code := report(stderr, cmd.ExecuteContext(t.Context()))
+	if code != exit.Audit || !strings.Contains(stderr.String(), "--kind old_rows_missing") {
+		t.Fatalf("the apply ends with %d:\n%s%s", code, &stdout, stderr)
+	}
+	l.run(exit.Audit, waitLine(hit, l.through), "older than raw")
+
+	l.run(exit.Done, "raw accept-gaps --stream s --topic hit --sink db --kind old_rows_missing")
+	l.run(exit.Done, "audit --values --strict")
+}
+
+func TestApplyFindsNoLossIfTheOldFileWasRestored_Slow(t *testing.T) {
+	t.Parallel()
+	l := newOutlivedLab(t)
+	l.expireRaw()
+	moveFileBack(l)
+	l.run(exit.Audit, "audit", "rows are missing") // it does not count the old rows
+	l.run(exit.Done, "apply --yes")
+	l.run(exit.Done, "audit --values --strict")
+}
