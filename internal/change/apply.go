@@ -27,6 +27,8 @@ type Hooks interface {
 	// Finish writes the backlog of the sinks that were changed. It then returns ErrIncomplete if a repair has found
 	// rows that it could not reach.
 	Finish(context.Context) error
+	// CurrentFindings reads the value of Plan.Findings again.
+	CurrentFindings(context.Context) ([]Report, error)
 	Close() error
 }
 

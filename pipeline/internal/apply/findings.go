@@ -44,9 +44,9 @@ func (s *Reader) addFindings(ctx context.Context, f *change.Facts) error {
 	return err
 }
 
-// describeFindings returns the value of change.Plan.Findings. It ignores verdicts, because the releases whose verdicts
+// CurrentFindings returns the value of change.Plan.Findings. It ignores verdicts, because the releases whose verdicts
 // are not in the log store the same findings for plans.
-func (a *executor) describeFindings(ctx context.Context) (all []change.Report, _ error) {
+func (a *executor) CurrentFindings(ctx context.Context) (all []change.Report, _ error) {
 	known, err := a.Config.Standing(ctx, a.Bucket)
 	for i, c := range a.Config.Sinks {
 		all = append(all, known.OfSink(c.Name, verdicts.Verdict{}).Describe(a.namesOf(i))...)

@@ -80,7 +80,7 @@ func (s *Reader) Plan(ctx context.Context, o change.Options) (_ *change.Plan, er
 		return nil, err
 	}
 	notes = append(notes, doubts...)
-	found, err := a.describeFindings(ctx)
+	found, err := a.CurrentFindings(ctx)
 	return &change.Plan{Stream: s.Config.Label, Steps: a.steps, Notes: notes, Findings: found, Hooks: a}, err
 }
 

@@ -257,6 +257,8 @@ func (c *planning) apply(r *planReport, yes bool) error {
 	r.Stored = err == nil && a.NoWait
 	r.Applied = err == nil && !a.NoWait && !slices.ContainsFunc(r.Streams, (*change.Plan).Preliminary)
 	switch {
+	case r.Applied:
+		return c.checkUnrepairable(ctx)
 	case err == nil:
 		return nil
 	case ctx.Err() != nil:
@@ -267,6 +269,24 @@ func (c *planning) apply(r *planReport, yes bool) error {
 		return exit.With(exit.Audit, err)
 	}
 	return damagedExit(fmt.Errorf("%w\nthe plan is not finished; run the same command again to continue", err))
+}
+
+// checkUnrepairable fails if the plan has listed damage that no rewrite repairs, and such damage is left after its steps.
+func (c *planning) checkUnrepairable(ctx context.Context) error {
+	isUnrepairable := func(f change.Report) bool { return isDamage(f) && !f.Repairable }
+	for _, s := range c.streams {
+		if !slices.ContainsFunc(s.Plan.Findings, isUnrepairable) {
+			continue
+		}
+		left, err := s.Plan.CurrentFindings(ctx) // a step may have masked the rows, or accepted their loss
+		if err != nil {
+			return fmt.Errorf("stream %s: the plan was applied, but the findings could not be read again: %w", s.Plan.Stream, err)
+		}
+		if i := slices.IndexFunc(left, isUnrepairable); i >= 0 {
+			return exit.With(exit.Audit, fmt.Errorf("the plan was applied, but %s", left[i]))
+		}
+	}
+	return nil
 }
 
 // planNotes returns what the plan of a stream means for a node that runs before it is applied.
