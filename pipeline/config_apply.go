@@ -11,7 +11,6 @@ import (
 	"github.com/stream-arrow/twgd/internal/change"
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/table/tabledef"
-	"github.com/stream-arrow/twgd/pipeline/audit"
 	"github.com/stream-arrow/twgd/pipeline/internal/apply"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
 	"github.com/stream-arrow/twgd/pipeline/schema"
@@ -124,8 +123,7 @@ func (p parts) CountOldRows(ctx context.Context, r *apply.Reader, sink string) (
 		return nil, false, err
 	}
 	missing := slices.DeleteFunc(missingRows(count), func(f change.Finding) bool { return f.Kind != change.OldRowsMissing })
-	isComplete := func(v audit.SinkVerdict) bool { return v.Name == sink && v.OldRowsCounted }
-	return missing, slices.ContainsFunc(count.Report.Sinks, isComplete), nil
+	return missing, count.FindsAllOldLosses(sink), nil
 }
 
 func (p parts) Renames(ctx context.Context, r *apply.Reader) ([]change.Step, error) {

@@ -30,6 +30,21 @@ func (s *Config) namesOf(i int, sink sinks.Sink) findings.Names {
 	return findings.Names{Stream: s.DisplayName(), Sink: s.Sinks[i].DisplayName(), TableOf: tableNames(sink)}
 }
 
+// auditOf returns an audit of the stream, as the log of findings interprets it.
+func (s *Config) auditOf(o *audit.Options, r *audit.Report, began time.Time) findings.Audit {
+	a := findings.Audit{Options: o, Report: r, Began: began}
+	for i := range s.Sinks {
+		c := &s.Sinks[i]
+		if sinks.KeepsLatest(c.Options) {
+			a.Replicas = append(a.Replicas, c.Name)
+		}
+		if c.From != "" {
+			a.Derived = append(a.Derived, c.Name)
+		}
+	}
+	return a
+}
+
 // StoreFindings stores the findings of an audit that began at a time, and ends the earlier ones that it has disproved.
 // Verify does that itself, and needs no clock to tell which are earlier.
 func (s *RawReader) StoreFindings(ctx context.Context, o *audit.Options, r *audit.Report, began time.Time) error {
@@ -38,7 +53,7 @@ func (s *RawReader) StoreFindings(ctx context.Context, o *audit.Options, r *audi
 		return err
 	}
 	before.Findings = slices.DeleteFunc(before.Findings, func(f change.Finding) bool { return f.At.After(began) })
-	a := findings.Audit{Options: o, Report: r, Began: began}
+	a := s.Config.auditOf(o, r, began)
 	_, err = s.findingLog().Record(ctx, a.Check(before))
 	return errors.Join(err, s.storeRawDamage(ctx, a))
 }
@@ -101,7 +116,7 @@ func (s *RawReader) countRows(ctx context.Context, i int) (findings.Audit, error
 		SkipSource: !s.Config.Sole(), SkipSinks: slices.Delete(s.Config.SinkNames(), i, i+1)}
 	began := time.Now()
 	report, err := s.Audit(ctx, o)
-	return findings.Audit{Options: &o, Report: &report, Began: began}, err
+	return s.Config.auditOf(&o, &report, began), err
 }
 
 // missingRows returns the findings of an audit about missing rows. An edit that is not applied yet may explain its others.

@@ -36,7 +36,7 @@ func (s *RawReader) verify(ctx context.Context, o audit.Options) (v verification
 	if o.Budget > 0 {
 		o.HideValues, o.Rules.AcceptGaps = true, true
 	}
-	a := findings.Audit{Options: &o, Report: &v.Report, Began: time.Now()}
+	a := s.Config.auditOf(&o, &v.Report, time.Now())
 	before, unread := s.findingLog().Load(ctx)
 	o.Open = before.Open()
 	v.Report, err = s.Audit(ctx, o)

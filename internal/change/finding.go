@@ -145,15 +145,15 @@ func Outlived(ended []Finding, raw map[record.Partition]record.Span) (successors
 			continue
 		}
 		if expired := f.olderThanRaw(*f.Oldest, raw); !expired.Empty() {
-			successors = append(successors, f.Successor(expired))
+			successors = append(successors, f.Successor(OldRowsWrong, expired))
 		}
 	}
 	return successors
 }
 
 // Successor returns the finding that replaces f for some offsets whose records raw has deleted before a repair.
-func (f Finding) Successor(expired record.Span) Finding {
-	return Finding{Kind: OldRowsWrong, Sink: f.Sink, Topic: f.Topic, Partition: f.Partition, Span: &expired,
+func (f Finding) Successor(kind string, expired record.Span) Finding {
+	return Finding{Kind: kind, Sink: f.Sink, Topic: f.Topic, Partition: f.Partition, Span: &expired,
 		Depth: Unprovable, Detector: f.Detector, At: f.At}
 }
 

@@ -30,13 +30,13 @@ func (a *executor) outlived(ctx context.Context, r *Reader, sink string, repaire
 		return successors, err
 	}
 	a.opt.Progress("counting the rows of sink " + c.Label + " that are older than raw")
-	missing, complete, err := a.Config.CountOldRows(ctx, r, sink)
+	missing, conclusive, err := a.Config.CountOldRows(ctx, r, sink)
 	if err != nil {
 		return nil, err
 	}
 	for _, s := range suspects {
-		if !slices.ContainsFunc(missing, s.IsRestatedBy) && !(complete && s.counted) {
-			successors = append(successors, s.Successor(s.expired))
+		if !slices.ContainsFunc(missing, s.IsRestatedBy) && !(conclusive && s.counted) {
+			successors = append(successors, s.Successor(change.OldRowsMissing, s.expired))
 		}
 	}
 	return append(successors, slices.DeleteFunc(missing, isStored)...), nil

@@ -73,9 +73,9 @@ type Parts interface {
 
 	// Emptied reports whether an audit misses the rows of a sink that looks empty.
 	Emptied(ctx context.Context, r *Reader, sink string) bool
-	// CountOldRows returns the findings about a sink's missing rows that are older than raw. complete is false if the audit
-	// could not compare the sink with all counts that retention has stored.
-	CountOldRows(ctx context.Context, r *Reader, sink string) (missing []change.Finding, complete bool, _ error)
+	// CountOldRows returns the findings about a sink's missing rows that are older than raw. conclusive is false if further
+	// rows may be missing in the spans that retention has counted.
+	CountOldRows(ctx context.Context, r *Reader, sink string) (missing []change.Finding, conclusive bool, _ error)
 	// Renames returns a blocked step for a stream or sink that was renamed without its id.
 	Renames(context.Context, *Reader) ([]change.Step, error)
 	// RunLanes runs the lanes of some sinks in this process, without the source, until await returns.

@@ -14,7 +14,6 @@ import (
 	"github.com/stream-arrow/twgd/pipeline/audit"
 	"github.com/stream-arrow/twgd/pipeline/internal/gaps"
 	"github.com/stream-arrow/twgd/pipeline/rejects"
-	"github.com/stream-arrow/twgd/sinks"
 )
 
 // Audit is a finished audit. Its methods do no I/O.
@@ -22,6 +21,9 @@ type Audit struct {
 	Options *audit.Options
 	Report  *audit.Report
 	Began   time.Time
+
+	Replicas []string // the sinks that keep the latest record of each key
+	Derived  []string // the sinks that take a derived table
 }
 
 // Check returns what the audit has found, and which of the findings that it had loaded before it began are disproved.
@@ -125,7 +127,7 @@ func (a Audit) Disproves(f change.Finding) bool {
 		return a.Report.SettlesSnapshot(f)
 	case f.Reach == change.SourceRecords:
 		return o.EndToEnd && o.Sample == audit.Sample{} && o.Since.IsZero() && !a.hindered(f.Sink, "source")
-	case v != nil && !v.OldRowsCounted && a.needsCount(f):
+	case a.needsCount(f) && (!a.FindsAllOldLosses(f.Sink) || v.ExpiredCounted < v.Expired): // some offsets may have no count
 		return false
 	case f.Kind == change.Lost: // every audit compares all of the coverage
 		return true
@@ -138,15 +140,21 @@ func (a Audit) Disproves(f change.Finding) bool {
 	return a.SawAll(f.Sink) && (o.Since.IsZero() || f.Depth == change.Values)
 }
 
+// FindsAllOldLosses reports whether the audit has found every row that a sink lacks in the spans that retention has counted.
+// The counts of a derived table may come from the sink itself, and then omit the rows that were already lost.
+func (a Audit) FindsAllOldLosses(sink string) bool {
+	v := a.verdictOf(sink)
+	return v != nil && v.OldRowsCounted && !slices.Contains(a.Derived, sink)
+}
+
 // needsCount reports whether some rows that a finding calls missing may be older than raw by now, and the audit has not
 // reported them as such. A replica has no counts of old rows.
 func (a Audit) needsCount(f change.Finding) bool {
-	isReplica := func(s audit.Sink) bool { return s.Name == f.Sink && sinks.KeepsLatest(s.Sink) }
 	restates := func(found audit.Finding) bool {
 		stored, _ := a.Stored(found)
 		return f.IsRestatedBy(stored)
 	}
-	return !f.MissingBeforeRaw(a.extents()).Empty() && !slices.ContainsFunc(a.Options.Sinks, isReplica) && !slices.ContainsFunc(a.Report.Findings, restates)
+	return !f.MissingBeforeRaw(a.extents()).Empty() && !slices.Contains(a.Replicas, f.Sink) && !slices.ContainsFunc(a.Report.Findings, restates)
 }
 
 // Amend makes the report agree with the state that follows the audit. Findings that a user has accepted become notes, and

@@ -72,16 +72,23 @@ func TestAuditEndsALossOlderThanRawOnlyIfItCountsOrRestatesIt(t *testing.T) {
 	for name, c := range map[string]struct {
 		genesis   int64
 		counted   bool
+		expired   int64
+		derived   []string
+		replicas  []string
 		found     []audit.Finding
 		disproved bool
 	}{
-		"raw has the records":      {genesis: 4, disproved: true},
-		"raw has deleted one":      {genesis: 5},
-		"the old rows are counted": {genesis: 9, counted: true, disproved: true},
-		"the audit restates it":    {genesis: 9, found: missingIn(record.Span{To: 9}), disproved: true},
-		"it finds another loss":    {genesis: 9, found: missingIn(record.Span{To: 4})},
+		"raw has the records":        {genesis: 4, disproved: true},
+		"raw has deleted one":        {genesis: 5},
+		"the old rows are counted":   {genesis: 9, counted: true, disproved: true},
+		"retention stored no counts": {genesis: 9, counted: true, expired: 9},
+		"the sink gave the counts":   {genesis: 9, counted: true, derived: []string{"db"}},
+		"a replica has no counts":    {genesis: 9, replicas: []string{"db"}, disproved: true},
+		"the audit restates it":      {genesis: 9, found: missingIn(record.Span{To: 9}), disproved: true},
+		"it finds another loss":      {genesis: 9, found: missingIn(record.Span{To: 4})},
 	} {
-		a := Audit{Options: &audit.Options{}, Report: &audit.Report{Findings: c.found, Sinks: []audit.SinkVerdict{{Name: "db", OldRowsCounted: c.counted}},
+		a := Audit{Options: &audit.Options{}, Derived: c.derived, Replicas: c.replicas, Report: &audit.Report{Findings: c.found,
+			Sinks:      []audit.SinkVerdict{{Name: "db", OldRowsCounted: c.counted, Expired: c.expired}},
 			Partitions: []audit.PartitionReport{{Topic: "a", Raw: &audit.RawReport{Genesis: c.genesis, Next: 20}}}}}
 		if got := a.Disproves(lost); got != c.disproved {
 			t.Errorf("%s: the finding is disproved: %v", name, got)

@@ -54,9 +54,9 @@ var accidents = []accident{
 	{name: "raw deletes the record of a changed row before a repair", sinks: []string{"postgres"}, kind: "old_rows_wrong", class: damage, accepted: true, prepare: replica,
 		happen: then(executes("UPDATE hit SET id = -id"), audits("--values"), (*damageLab).expireRaw, repairsInPart("", "--kind old_rows_wrong"))},
 	{name: "raw deletes the records of a lost file before a repair", sinks: []string{"parquet"}, kind: "old_rows_missing", class: damage, accepted: true,
-		happen: then(loadMore, deleteFile, audits(""), (*damageLab).expireRaw, repairsInPart("--partial", "--kind old_rows_missing"))},
-	{name: "raw deletes the records of a lost file without a count", sinks: []string{"parquet"}, kind: "old_rows_wrong", class: damage, accepted: true,
-		happen: then(loadMore, deleteFile, audits(""), expireRawUncounted, repairsInPart("--partial", "--kind old_rows_wrong"))},
+		happen: then(loadMore, deleteFile, audits(""), (*damageLab).expireRaw, repairsInPart("", "--kind old_rows_missing"))},
+	{name: "raw deletes the records of a lost file without a count", sinks: []string{"parquet"}, kind: "old_rows_missing", class: damage, accepted: true,
+		happen: then(loadMore, deleteFile, audits(""), trimRaw, audits("--values"), repairsInPart("", "--kind old_rows_missing"))},
 	{name: "raw deletes the record of a deleted row before a repair", sinks: []string{"postgres"}, kind: "old_rows_missing", class: damage, accepted: true,
 		happen: then(executes("DELETE FROM hit WHERE id = 1"), audits("--rows"), (*damageLab).expireRaw, repairsInPart("", "--kind old_rows_missing"))},
 

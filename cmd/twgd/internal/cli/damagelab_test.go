@@ -204,11 +204,11 @@ func (l *damageLab) oldestFile() string {
 func (l *damageLab) expireRaw() {
 	l.Helper()
 	l.stream = "audit: {every: 1d}" // without audits, retention counts no rows
-	expireRawUncounted(l)
+	trimRaw(l)
 }
 
-// expireRawUncounted is expireRaw for a stream that keeps its setting for audits.
-func expireRawUncounted(l *damageLab) {
+// trimRaw is expireRaw for a stream that keeps its setting for audits.
+func trimRaw(l *damageLab) {
 	l.Helper()
 	l.raw = ", fold: 1s, retain: 1ms"
 	for range 30 {

@@ -2,6 +2,9 @@ package cli
 
 import (
 	"bytes"
+	"fmt"
+	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -58,5 +61,39 @@ func TestApplyFindsNoLossIfTheOldFileWasRestored_Slow(t *testing.T) {
 	moveFileBack(l)
 	l.run(exit.Audit, "audit", "rows are missing") // it does not count the old rows
 	l.run(exit.Done, "apply --yes")
+	l.run(exit.Done, "audit --values --strict")
+}
+
+func TestApplyReportsLostRowsOfAFilteredTableWhoseRecordsHaveExpired_Slow(t *testing.T) {
+	t.Parallel()
+	for name, edit := range map[string]string{"a repair": "id > 0", "an edit": "id > -1"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			const stream = "audit: {every: 1d}\n    tables: [{name: some, sql: \"select id from s where %s\"}]"
+			l := newDamageLab(t, "from: some, parquet", parquetFolders)
+			l.stream = fmt.Sprintf(stream, "id > 0")
+			then(loadMore, loadMore, deleteFile, audits(""), trimRaw)(l)
+			l.run(exit.Audit, "audit --values", "rows are missing") // retention has counted only the rows that were left
+
+			l.stream = fmt.Sprintf(stream, edit)
+			l.configure()
+			l.run(exit.Audit, "apply --yes --partial", "--kind old_rows_missing")
+			l.run(exit.Audit, "audit --values", "older than raw are missing")
+			l.run(exit.Done, "raw accept-gaps --stream s --topic hit --sink db --kind old_rows_missing")
+			l.run(exit.Done, "plan --check")
+			l.run(exit.Done, "audit --values")
+		})
+	}
+}
+
+func TestApplyFailsWhileOldRowsAreMissingAlthoughItRepairsOthers_Slow(t *testing.T) {
+	t.Parallel()
+	l := newOutlivedLab(t)
+	l.expireRaw()
+	l.must(os.Remove(slices.Max(l.files(hit, ".parquet"))))
+	l.run(exit.Audit, "audit --rows", "has lost", "which raw no longer has")
+	l.run(exit.Audit, "apply --yes", "2 rows rewritten", "the plan was applied, but", "accept-gaps")
+
+	moveFileBack(l)
 	l.run(exit.Done, "audit --values --strict")
 }
