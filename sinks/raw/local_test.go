@@ -246,6 +246,17 @@ func blocks(t testing.TB, file string) (h avrofile.Header, at []int64) {
 	return h, append(at, end)
 }
 
+// looksLikeTwoBlocks reports whether the bytes from an offset on are a block with a wrong marker, and then another block.
+// A flip that shortens a block rarely has that effect, if the compressed bytes at its new end happen to be fitting counts.
+func looksLikeTwoBlocks(h *avrofile.Header, file *os.File, offset, size int64) bool {
+	first, err := h.NextFrame(file, offset, size)
+	if err == nil || first.Size == 0 {
+		return false
+	}
+	_, err = h.NextFrame(file, first.End(), size)
+	return err == nil
+}
+
 // stride is the distance between the flipped bits. 13 covers all positions within a byte.
 func stride() int {
 	if testing.Short() {
@@ -284,7 +295,7 @@ func TestEveryFlipInAFileIsFound_Slow(t *testing.T) {
 				case err == nil && slices.Equal(got, offsets(0, 12)) && len(found) == 0:
 					block, _ := slices.BinarySearch(at, pos+1)
 					mayBeHarmless(t, codec, int(pos), int(at[block-1]), int(at[block]))
-				case pos < last:
+				case pos < last || looksLikeTwoBlocks(&h, f, last, int64(len(content))):
 					if !errors.Is(err, avrofile.ErrDamaged) || len(found) == 0 || found[0].Kind != raw.Damaged || found[0].Path != file {
 						t.Fatalf("bit %d of byte %d: read %v, %v; found %+v", bit%8, pos, got, err, found)
 					}
