@@ -17,7 +17,8 @@ type Finding struct {
 	Partition *int32       `json:"partition,omitempty"` // nil for all
 	Span      *record.Span `json:"span,omitempty"`      // likewise
 	Count     int64        `json:"count,omitempty"`     // the rows that are wrong, if they were counted
-	// Oldest is the offset of the first row that differs from its record, if an audit has compared the two.
+	// Oldest is the offset of the first row that differs from its record, if an audit has compared the two. For a corrupt
+	// file, it is the first offset that the audit has not read.
 	Oldest *int64 `json:"oldest,omitempty"`
 
 	// Only a check of at least this depth and reach can disprove the finding.
@@ -141,7 +142,7 @@ func (f Finding) spans(raw map[record.Partition]record.Span, k *Sink) Spans {
 // compared that row again, and no repair has written it. raw has the offsets of each partition that the check could read.
 func Outlived(ended []Finding, raw map[record.Partition]record.Span) (successors []Finding) {
 	for _, f := range ended {
-		if f.Oldest == nil {
+		if f.Oldest == nil || f.IsCorruptFile() {
 			continue
 		}
 		if expired := f.olderThanRaw(*f.Oldest, raw); !expired.Empty() {
@@ -164,6 +165,20 @@ func (f Finding) MissingBeforeRaw(raw map[record.Partition]record.Span) record.S
 		return record.Span{}
 	}
 	return f.olderThanRaw(f.Span.From, raw)
+}
+
+// IsCorruptFile reports whether the finding is about a data file that cannot be decoded, and whose rows begin at Oldest or later.
+func (f Finding) IsCorruptFile() bool {
+	return f.Oldest != nil && (f.Kind == Unreadable || f.Kind == "uncounted")
+}
+
+// CorruptBeforeRaw returns the offsets older than raw that a corrupt file may have. Neither a comparison with raw nor a
+// rewrite reaches them, so they must be read before the finding ends.
+func (f Finding) CorruptBeforeRaw(raw map[record.Partition]record.Span) record.Span {
+	if !f.IsCorruptFile() {
+		return record.Span{}
+	}
+	return f.olderThanRaw(*f.Oldest, raw)
 }
 
 // olderThanRaw returns the offsets of a finding, beginning with first, that precede raw.

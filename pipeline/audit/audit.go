@@ -623,7 +623,7 @@ func (a *auditor) finish(ctx context.Context, f *PartitionFacts) error {
 			c.Gaps = gaps
 		}
 		for i := range f.Sinks {
-			f.Sinks[i].Uncount = ""
+			f.Sinks[i].Uncount, f.Sinks[i].corruptFrom = "", nil
 		}
 		f.Dropped, err = a.notes.Count(ctx, f.Partition, record.Span{From: first, To: c.Next})
 		a.notesFault(err)

@@ -29,6 +29,7 @@ type expiredFacts struct {
 	erased  int64       // rows that are missing too, and that forget requests may have removed
 	extra   int64       // rows beyond those that retention has counted
 	whole   bool        // the rows of every applicable count were counted
+	corrupt error       // about a file that makes all rows of some counts missing
 	err     error
 
 	returned  []int64 // erased offsets that have rows again
@@ -218,7 +219,7 @@ func (a *auditor) recount(ctx context.Context, f *PartitionFacts, i int, counts 
 		}
 	}
 	slices.SortFunc(spans, func(x, y record.Span) int { return cmp.Compare(x.From, y.From) })
-	rows, err := a.Sinks[i].Sink.Count(ctx, f.Partition, spans)
+	rows, err := a.countOldSpans(ctx, f, i, spans)
 	if err != nil {
 		return nil, err
 	}
@@ -258,13 +259,24 @@ func (j *judge) expiredRows() {
 			}
 			j.returnedRows(f.Partition, s.Name, e.returned)
 			j.leftRow(f.Partition, s.Name, e.left)
-			if e.missing > 0 {
-				j.found(f.Partition, oldRowsMissing, s.Name, &e.span, "sink %s is missing %s in %v of %v, which raw no longer has; restore them from a backup, "+
-					"or %s if old rows are deleted on purpose", s.Name, plural.Count(e.missing, "row"), e.span, f.Partition, s.adviceOnOldRows())
-				j.report.Findings[len(j.report.Findings)-1].Count = e.missing
-			}
+			j.missingOldRows(f.Partition, &s, e)
 		}
 	}
+}
+
+// missingOldRows reports the rows older than raw that a sink lacks, or that a corrupt file hides.
+func (j *judge) missingOldRows(p record.Partition, s *SinkFacts, e expiredFacts) {
+	switch rows := plural.Count(e.missing, "row"); {
+	case e.missing == 0:
+		return
+	case e.corrupt != nil:
+		j.found(p, oldRowsMissing, s.Name, &e.span, "sink %s cannot read up to %s in %v of %v, which raw no longer has: %s; restore the file from a backup",
+			s.Name, rows, e.span, p, reason(e.corrupt))
+	default:
+		j.found(p, oldRowsMissing, s.Name, &e.span, "sink %s is missing %s in %v of %v, which raw no longer has; restore them from a backup, "+
+			"or %s if old rows are deleted on purpose", s.Name, rows, e.span, p, s.adviceOnOldRows())
+	}
+	j.report.Findings[len(j.report.Findings)-1].Count = e.missing
 }
 
 // uncountedRows names the results of partlyDeleted. It is only a note, because a table with retain almost always has such a range.

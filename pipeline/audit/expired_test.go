@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/pipeline/internal/proof"
@@ -179,5 +180,43 @@ func TestAnAuditOfAllRowsIsIncompleteIfItSkipsTheNewestCount_Slow(t *testing.T) 
 		if r.Verdict != c.verdict || named != (c.verdict == Incomplete) || r.Sinks[0].OldRowsCounted != c.counted {
 			t.Errorf("%s: %s with %+v and unchecked %+v; want %s, and counted = %v", c.name, r.Verdict, r.Sinks[0], r.Unchecked, c.verdict, c.counted)
 		}
+	}
+}
+
+// corruptAt is a sink with a row at each offset, which cannot count a span that includes one offset.
+type corruptAt struct {
+	scripted
+	offset int64
+}
+
+func (c *corruptAt) Count(ctx context.Context, p record.Partition, spans []record.Span) ([]int64, error) {
+	if record.NewSpanSet(spans...).Overlaps(only(c.offset)) {
+		return nil, ability.CorruptFile("a.parquet", errors.New("no footer"))
+	}
+	return c.scripted.Count(ctx, p, spans)
+}
+
+func TestACorruptFileHidesOnlyTheRowsOfItsOwnCount(t *testing.T) {
+	w := newWorld(t, "file://"+t.TempDir())
+	w.opt.Rows = true
+	w.opt.Sinks = []Sink{{Name: "db", Sink: &corruptAt{scripted{rows: record.Span.Len}, 35}}}
+	a := &auditor{Options: w.opt, checkpoints: make([]proof.Checkpoint, 1)}
+	a.facts.Sinks = []SinkFacts{{Name: "db"}}
+	a.facts.Partitions = []PartitionFacts{{Partition: part, Sinks: []Holding{{Coverage: set(0, 70)}}}}
+	a.readForgotten(t.Context())
+	var counts []proof.Count
+	for from := int64(0); from < 70; from += 10 {
+		counts = append(counts, proof.Count{Span: record.Span{From: from, To: from + 10}, Rows: map[string]int64{"db": 10}})
+	}
+	f := &a.facts.Partitions[0]
+	a.compareCounts(t.Context(), f, 0, counts)
+	if e := f.Sinks[0].expired; e.missing != 10 || e.span != counts[3].Span || e.corrupt == nil || e.err != nil {
+		t.Errorf("%+v, want 10 unreadable rows in %v", e, counts[3].Span)
+	}
+
+	f.Sinks[0] = Holding{Coverage: set(0, 70), corruptFrom: new(int64(70))}
+	a.compareCounts(t.Context(), f, 0, counts)
+	if e := f.Sinks[0].expired; e.missing != 0 || !ability.IsCorruptFile(e.err) {
+		t.Errorf("if the file also hides rows of raw: %+v, want only an error", e)
 	}
 }

@@ -183,6 +183,7 @@ type Holding struct {
 	Repaired       record.SpanSet // rejected records that were written later; they are not in Trail
 	RepairsUnknown string         // why the sink could not be asked for them
 
+	corruptFrom   *int64         // set if a corrupt file is the cause of Uncount
 	unusable      string         // like SinkFacts.Refuse, for one of several tables
 	mendable      bool           // an apply corrects that
 	unchecked     record.SpanSet // see restore.Ledger.Doubtful

@@ -71,7 +71,8 @@ type Finding struct {
 	Text      string       `json:"text"`
 	Remedy    string       `json:"remedy,omitempty"` // the `twgd apply` command, if that repairs the sink
 
-	// A comparison of values makes one finding per column, for the first of Count differences.
+	// A comparison of values makes one finding per column, for the first of Count differences. For a corrupt file, Offset is
+	// where the audit has stopped reading.
 	Offset *int64 `json:"offset,omitempty"`
 	Column string `json:"column,omitempty"`
 	Count  int64  `json:"count,omitempty"`
@@ -499,6 +500,7 @@ func (s *SinkReport) unaccounted(m record.Span) {
 func (j *judge) rows(p record.Partition, s SinkFacts, h *Holding, out *SinkReport) {
 	if h.Uncount != "" {
 		j.found(p, "uncounted", s.Name, nil, "cannot count the rows of %v in sink %s: %s", p, s.Name, h.Uncount)
+		j.report.Findings[len(j.report.Findings)-1].Offset = h.corruptFrom
 		return
 	}
 	if h.underivable != nil {

@@ -2,9 +2,12 @@ package apply
 
 import (
 	"context"
+	"errors"
 	"slices"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/change"
+	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/rebuild"
 	"github.com/stream-arrow/twgd/sinks"
@@ -22,12 +25,23 @@ func (a *executor) outlived(ctx context.Context, r *Reader, sink string, repaire
 		return nil, err
 	}
 	result.extendToWritten(raw)
-	c := &a.Config.Sinks[slices.Index(a.Config.sinkNames(), sink)]
+	i := slices.Index(a.Config.sinkNames(), sink)
+	c := &a.Config.Sinks[i]
+	corrupt, err := r.stillCorrupt(ctx, i, repaired, raw)
+	if err != nil {
+		return nil, err
+	}
 	successors := change.Outlived(repaired, raw)
 	isStored := func(f change.Finding) bool { return slices.ContainsFunc(result.unreached, f.IsRestatedBy) }
 	suspects, err := r.suspectOldRows(ctx, c, slices.DeleteFunc(slices.Clone(repaired), isStored), raw)
-	if err != nil || len(suspects) == 0 {
-		return successors, err
+	if err != nil {
+		return nil, err
+	}
+	suspects = append(suspects, corrupt...)
+	// A corrupt file that can no longer be found may have been deleted, and not restored.
+	mayBeDeleted := func(f change.Finding) bool { return !f.CorruptBeforeRaw(raw).Empty() && !sinks.KeepsLatest(c.Options) }
+	if len(suspects) == 0 && !slices.ContainsFunc(repaired, mayBeDeleted) {
+		return successors, nil
 	}
 	a.opt.Progress("counting the rows of sink " + c.Label + " that are older than raw")
 	missing, conclusive, err := a.Config.CountOldRows(ctx, r, sink)
@@ -35,8 +49,9 @@ func (a *executor) outlived(ctx context.Context, r *Reader, sink string, repaire
 		return nil, err
 	}
 	for _, s := range suspects {
-		if !slices.ContainsFunc(missing, s.IsRestatedBy) && !(conclusive && s.counted) {
-			successors = append(successors, s.Successor(change.OldRowsMissing, s.expired))
+		successor := s.Successor(change.OldRowsMissing, s.expired)
+		if !slices.ContainsFunc(missing, successor.IsRestatedBy) && !(conclusive && s.counted) {
+			successors = append(successors, successor)
 		}
 	}
 	return append(successors, slices.DeleteFunc(missing, isStored)...), nil
@@ -53,11 +68,54 @@ func (r *Result) extendToWritten(raw map[record.Partition]record.Span) {
 	}
 }
 
-// suspect is a finding about missing rows, some of which may be older than raw.
+// suspect is a finding about missing or unreadable rows, some of which may be older than raw.
 type suspect struct {
 	change.Finding
 	expired record.Span // the offsets of those rows
-	counted bool        // retention has counted the rows that they should have
+	counted bool        // retention has counted the rows that they should have, so that a count can clear the suspicion
+}
+
+// stillCorrupt returns the findings about corrupt files of sink i that a repair has not replaced. It reads the rows, because
+// a count does not decode all of a file.
+func (s *Reader) stillCorrupt(ctx context.Context, i int, repaired []change.Finding, raw map[record.Partition]record.Span) (suspects []suspect, _ error) {
+	if !slices.ContainsFunc(repaired, change.Finding.IsCorruptFile) {
+		return nil, nil
+	}
+	table, err := s.NewSink(ctx, i)
+	if err != nil {
+		return nil, err
+	}
+	defer table.Close()
+	reader := ability.Of(table).RowReader
+	if err := table.Open(ctx); err != nil || reader == nil {
+		return nil, err
+	}
+	for p, extent := range raw {
+		for _, f := range repaired {
+			if !f.IsCorruptFile() || !isAbout(f, p) || extent.From == 0 {
+				continue
+			}
+			// A file sink also keeps the file that has offsets on both sides of the start of raw.
+			unreached := record.Span{From: min(*f.Oldest, extent.From-1), To: extent.From}
+			switch err := readAll(ctx, reader, p, unreached); {
+			case ability.IsCorruptFile(err):
+				suspects = append(suspects, suspect{Finding: f, expired: unreached})
+			case IgnoreBlocked(err) != nil && !errors.Is(err, objstore.ErrArchived): // the others would fail every apply
+				return nil, err
+			}
+		}
+	}
+	return suspects, nil
+}
+
+// readAll returns the first error in reading the rows of a span.
+func readAll(ctx context.Context, reader sinks.RowReader, p record.Partition, span record.Span) error {
+	for _, err := range reader.ReadRows(ctx, p, record.NewSpanSet(span)) {
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // suspectOldRows leaves out the rows that were erased, deleted on purpose or given up. A replica has no counts, and

@@ -33,8 +33,9 @@ func (a Audit) Check(before standing.State) (c standing.Check) {
 			c.Found = append(c.Found, stored)
 		}
 	}
-	c.Ended = slices.DeleteFunc(before.Open(), func(f change.Finding) bool { return !a.Disproves(f) })
-	c.Found = append(c.Found, change.Outlived(c.Ended, a.extents())...)
+	raw := a.extents()
+	c.Ended = slices.DeleteFunc(before.Open(), func(f change.Finding) bool { return !a.disproves(f, raw) })
+	c.Found = append(c.Found, change.Outlived(c.Ended, raw)...)
 	return c
 }
 
@@ -115,7 +116,9 @@ func (a Audit) hindered(sink string, kinds ...string) bool {
 }
 
 // Disproves reports whether the audit would have found the cause of an earlier finding, if that still existed.
-func (a Audit) Disproves(f change.Finding) bool {
+func (a Audit) Disproves(f change.Finding) bool { return a.disproves(f, a.extents()) }
+
+func (a Audit) disproves(f change.Finding, raw map[record.Partition]record.Span) bool {
 	o, v := a.Options, a.verdictOf(f.Sink)
 	if f.Sink != "" && (v == nil || a.Report.Verdict == audit.Damaged) || f.Depth > a.Depth(f.Sink) || a.hindered(f.Sink, "sink", "values", "archived") {
 		return false
@@ -127,7 +130,9 @@ func (a Audit) Disproves(f change.Finding) bool {
 		return a.Report.SettlesSnapshot(f)
 	case f.Reach == change.SourceRecords:
 		return o.EndToEnd && o.Sample == audit.Sample{} && o.Since.IsZero() && !a.hindered(f.Sink, "source")
-	case a.needsCount(f) && (!a.FindsAllOldLosses(f.Sink) || v.ExpiredCounted < v.Expired): // some offsets may have no count
+	case !f.CorruptBeforeRaw(raw).Empty():
+		return false
+	case a.needsCount(f, raw) && (!a.FindsAllOldLosses(f.Sink) || v.ExpiredCounted < v.Expired): // some offsets may have no count
 		return false
 	case f.Kind == change.Lost: // every audit compares all of the coverage
 		return true
@@ -149,12 +154,12 @@ func (a Audit) FindsAllOldLosses(sink string) bool {
 
 // needsCount reports whether some rows that a finding calls missing may be older than raw by now, and the audit has not
 // reported them as such. A replica has no counts of old rows.
-func (a Audit) needsCount(f change.Finding) bool {
+func (a Audit) needsCount(f change.Finding, raw map[record.Partition]record.Span) bool {
 	restates := func(found audit.Finding) bool {
 		stored, _ := a.Stored(found)
 		return f.IsRestatedBy(stored)
 	}
-	return !f.MissingBeforeRaw(a.extents()).Empty() && !slices.Contains(a.Replicas, f.Sink) && !slices.ContainsFunc(a.Report.Findings, restates)
+	return !f.MissingBeforeRaw(raw).Empty() && !slices.Contains(a.Replicas, f.Sink) && !slices.ContainsFunc(a.Report.Findings, restates)
 }
 
 // Amend makes the report agree with the state that follows the audit. Findings that a user has accepted become notes, and

@@ -136,7 +136,7 @@ func TestReportCountsTheRowsOfAllPartitionsAndAcceptsOnlyItsSink(t *testing.T) {
 		list = append(list, f)
 	}
 	got := list.Describe(Names{Stream: "s", Sink: "db", TableOf: func(string) string { return "" }})
-	const want = "sink db is damaged: rows that are older than raw are missing (26 rows) at offsets [0, 16) of a/0, and in 1 other range"
+	const want = "sink db is damaged: rows that are older than raw are missing or unreadable (26 rows) at offsets [0, 16) of a/0, and in 1 other range"
 	if len(got) != 1 || got[0].Text != want || !strings.Contains(got[0].Remedy, "--topic a --sink db --kind old_rows_missing`") {
 		t.Errorf("the reports are %+v", got)
 	}

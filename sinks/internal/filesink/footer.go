@@ -2,8 +2,10 @@ package filesink
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/process/guard"
 	"github.com/stream-arrow/twgd/internal/record"
 )
@@ -82,7 +84,7 @@ func (s *Sink) openFile(ctx context.Context, e Entry) (*ownFile, error) {
 	}
 	r.footer = Footer{Span: e.Span, Rows: int64(len(r.read)), Erased: unstated}
 	if within(r.read, e.Span) != r.footer.Rows {
-		return nil, Blocked(e.Key + " is corrupt or was not written by twgd: it has offsets outside the range in its name")
+		return nil, ability.CorruptFile(e.Key, errors.New("it has offsets outside the range in its name"))
 	}
 	return r, nil
 }

@@ -69,7 +69,7 @@ func (f *file) damaged(err *error) {
 	if f.err != nil {
 		*err = f.err
 	} else if *err != nil {
-		*err = &sinks.Error{Kind: sinks.Blocked, Reason: fmt.Sprintf("%s is corrupt or was not written by twgd: %v", f.entry.Key, *err), Err: *err}
+		*err = ability.CorruptFile(f.entry.Key, *err)
 	}
 }
 

@@ -62,6 +62,8 @@ var accidents = []accident{
 
 	{name: "old rows are lost and restored", sinks: []string{"parquet"}, kind: "old_rows_missing", class: damage,
 		happen: then((*damageLab).expireRaw, moveFileAway, audits("--rows")), correct: moveFileBack},
+	{name: "an old file is overwritten and restored", sinks: lakes, kind: "old_rows_missing", class: damage, refused: true,
+		happen: then((*damageLab).expireRaw, backUpFile, overwriteFile, audits("--rows")), correct: moveFileBack},
 	{name: "old rows are lost permanently", sinks: []string{"postgres"}, kind: "old_rows_missing", class: damage, accepted: true,
 		happen: then((*damageLab).expireRaw, executes("DELETE FROM hit WHERE id = 1"), audits("--rows"))},
 	{name: "the source deletes unread records", sinks: allSinks, kind: "gap", class: loss, accepted: true, happen: loseRecords},

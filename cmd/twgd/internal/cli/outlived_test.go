@@ -15,9 +15,8 @@ import (
 
 // newOutlivedLab returns a stream with Parquet files, whose oldest one an audit has reported as lost.
 func newOutlivedLab(t *testing.T) *damageLab {
-	l := newDamageLab(t, "parquet", parquetFolders)
-	l.raw, l.stream = ", retain: 30d", "audit: {every: 1d}" // as expireRaw leaves them
-	then(loadMore, loadMore, moveFileAway, audits(""))(l)
+	l := newCountedLab(t)
+	then(moveFileAway, audits(""))(l)
 	return l
 }
 
@@ -50,7 +49,7 @@ func TestApplyReportsLostRowsWhoseRecordsExpireAfterItsPlan_Slow(t *testing.T) {
 	}
 	l.run(exit.Audit, waitLine(hit, l.through), "older than raw")
 
-	l.run(exit.Done, "raw accept-gaps --stream s --topic hit --sink db --kind old_rows_missing")
+	l.run(exit.Done, acceptOldRows)
 	l.run(exit.Done, "audit --values --strict")
 }
 
@@ -79,7 +78,7 @@ func TestApplyReportsLostRowsOfAFilteredTableWhoseRecordsHaveExpired_Slow(t *tes
 			l.configure()
 			l.run(exit.Audit, "apply --yes --partial", "--kind old_rows_missing")
 			l.run(exit.Audit, "audit --values", "older than raw are missing")
-			l.run(exit.Done, "raw accept-gaps --stream s --topic hit --sink db --kind old_rows_missing")
+			l.run(exit.Done, acceptOldRows)
 			l.run(exit.Done, "plan --check")
 			l.run(exit.Done, "audit --values")
 		})

@@ -40,6 +40,8 @@ type accident struct {
 	bothTables bool
 	// unplanned means that no plan knows of the finding.
 	unplanned bool
+	// refused means that the plan has a step that needs --allow-loss.
+	refused bool
 }
 
 func TestNoReporterCallsATableSoundAfterAnAccident_Slow(t *testing.T) {
@@ -90,7 +92,11 @@ func (l *damageLab) checkCommands(a *accident, class string) {
 	l.Helper()
 	l.checkStoredTimes(a, class)
 	if !a.unplanned {
-		l.run(failsIf(class, damage), "plan --check")
+		planned := failsIf(class, damage)
+		if a.refused && class == damage {
+			planned = exit.Refused
+		}
+		l.run(planned, "plan --check")
 		l.run(failsIf(class, damage, loss), "audit"+a.excuse(class))
 		l.run(failsIf(class, damage, loss, doubt), "audit --strict"+a.excuse(class))
 	}

@@ -1,0 +1,82 @@
+package cli
+
+import (
+	"bytes"
+	"os"
+	"testing"
+
+	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+)
+
+// This file tests corrupt data files whose rows are older than raw.
+
+const acceptOldRows = "raw accept-gaps --stream s --topic hit --sink db --kind old_rows_missing"
+
+// overwriteFirstPage leaves the footer of the oldest file intact, so that only a reader of its rows notices the damage.
+func overwriteFirstPage(l *damageLab) {
+	data, err := os.ReadFile(l.oldestFile())
+	l.must(err)
+	copy(data[len("PAR1"):], bytes.Repeat([]byte{0xff}, 32))
+	l.must(os.WriteFile(l.oldestFile(), data, 0o644))
+}
+
+// backUpFile keeps a copy of the oldest file for moveFileBack.
+func backUpFile(l *damageLab) {
+	data, err := os.ReadFile(l.oldestFile())
+	l.must(err)
+	l.must(os.WriteFile(l.dir+"/backup", data, 0o644))
+	l.must(os.WriteFile(l.dir+"/backup.path", []byte(l.oldestFile()), 0o644))
+}
+
+// newCountedLab returns a stream with Parquet files, whose rows retention will count.
+func newCountedLab(t *testing.T) *damageLab {
+	l := newDamageLab(t, "parquet", parquetFolders)
+	l.raw, l.stream = ", retain: 30d", "audit: {every: 1d}" // as expireRaw leaves them
+	then(loadMore, loadMore, backUpFile)(l)
+	return l
+}
+
+func TestAnAuditReportsACorruptFileThatIsOlderThanRaw_Slow(t *testing.T) {
+	t.Parallel()
+	l := newCountedLab(t)
+	l.expireRaw()
+	overwriteFile(l)
+	l.run(exit.Audit, "audit --rows", "old_rows_missing: sink db cannot read up to", "is corrupt")
+	l.run(exit.Audit, waitLine(hit, l.through), "older than raw")
+	l.run(exit.Audit, "plan --check", "older than raw")
+
+	moveFileBack(l)
+	l.run(exit.Done, "audit --values --strict")
+	l.run(exit.Done, waitLine(hit, l.through))
+}
+
+func TestApplyReportsACorruptFileWhoseRecordsHaveExpired_Slow(t *testing.T) {
+	t.Parallel()
+	expireRaw := (*damageLab).expireRaw
+	withoutCounts := func(l *damageLab) { l.stream = "audit: {every: never}" }
+	for name, happen := range map[string]func(*damageLab){
+		"a count has failed":       then(overwriteFile, audits("--rows"), expireRaw),
+		"the footer is intact":     then(overwriteFirstPage, audits("--values"), expireRaw, audits("--values")),
+		"there are no counts":      then(withoutCounts, overwriteFile, audits("--values"), trimRaw, audits("--values")),
+		"the file is then deleted": then(overwriteFile, audits("--values"), expireRaw, deleteFile),
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			l := newCountedLab(t)
+			happen(l)
+			l.run(exit.Audit, "apply --yes", "--kind old_rows_missing")
+			l.run(exit.Audit, waitLine(hit, l.through), "older than raw")
+			l.run(exit.Done, acceptOldRows)
+			l.run(exit.Done, "plan --check")
+			l.run(exit.Done, "audit --values")
+		})
+	}
+}
+
+func TestApplyFindsNoLossIfACorruptOldFileWasRestored_Slow(t *testing.T) {
+	t.Parallel()
+	l := newCountedLab(t)
+	then(overwriteFile, audits("--values"), (*damageLab).expireRaw, moveFileBack)(l)
+	l.run(exit.Done, "apply --yes")
+	l.run(exit.Done, "audit --values --strict")
+}
