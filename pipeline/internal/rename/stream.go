@@ -28,7 +28,8 @@ func (f FormerRows) String() string {
 	return fmt.Sprintf("the destination of sink %s has rows of stream %s, which is not in the configuration", f.sink.Name, f.stream)
 }
 
-// FindFormerRows connects to the source and the sinks only if raw has a stream that is not configured.
+// FindFormerRows connects to the source and the sinks only if raw has a stream that is not configured. After an error,
+// it also returns what it has found so far.
 func (c *Checker) FindFormerRows(ctx context.Context) (found []FormerRows, _ error) {
 	if c.Configured == nil || len(c.Sinks) == 0 {
 		return nil, nil
@@ -45,7 +46,7 @@ func (c *Checker) FindFormerRows(ctx context.Context) (found []FormerRows, _ err
 		}
 		more, err := c.rowsOfStream(ctx, id)
 		if err != nil {
-			return nil, fmt.Errorf("checking whether stream %s is a new name of %s: %w", c.Name, id, err)
+			return found, fmt.Errorf("checking whether stream %s is a new name of %s: %w", c.Name, id, err)
 		}
 		found = append(found, more...)
 	}
