@@ -73,7 +73,7 @@ var Kinds = map[string]Kind{
 	Unsound:        {Class: Damage, Remedy: ByRewrite, Symptom: "a part of it is missing or corrupt"},
 	Unlogged:       {Class: Damage, Remedy: ByRewrite, Symptom: "an audit has found missing or changed rows"},
 	OldRowsMissing: {Class: Damage, Remedy: ByBackup, Symptom: "rows that are older than raw are missing or unreadable"},
-	OldRowsWrong:   {Class: Damage, Remedy: ByBackup, Symptom: "rows differed from raw, and were not repaired before raw deleted their records"},
+	OldRowsWrong:   {Class: Damage, Remedy: ByBackup, Symptom: "rows differed from raw or were unreadable, and were not repaired before raw deleted their records"},
 	OldRowsAbsent:  {Class: Doubt, Remedy: ByBackup, Symptom: "its file was replaced, as by TRUNCATE, and it has no row that is older than raw"},
 	RolledBack:     {Class: Damage, Remedy: ByRewrite, Symptom: "a rollback has undone its last rebuild, and with it any mask"},
 	Unmasked:       {Class: Damage, Remedy: ByMask, Symptom: "after a rollback, rows that are older than raw may have unmasked values again"},

@@ -10,12 +10,16 @@ import (
 
 // This file locates the rows that a corrupt data file hides.
 
-// corruptFrom returns an offset in raw that no row of a corrupt file precedes, or nil if err has another cause.
-func corruptFrom(err error, unread record.SpanSet) *int64 {
-	if unread.Len() == 0 || !ability.IsCorruptFile(err) {
+// corruptFrom returns the first offset in raw that a corrupt file may have, or nil if err has another cause. unread is
+// empty unless the rows were read in the order of their offsets.
+func corruptFrom(err error, c *Chain, unread record.SpanSet) *int64 {
+	switch {
+	case c == nil || !ability.IsCorruptFile(err):
 		return nil
+	case unread.Len() == 0:
+		return new(c.Genesis)
 	}
-	return &unread.Spans()[0].From
+	return new(unread.Spans()[0].From)
 }
 
 // hasCorruptFileInRaw reports whether a corrupt file has hidden rows of sink i whose records raw still has.

@@ -335,7 +335,7 @@ func (j *judge) sink(f *PartitionFacts, s SinkFacts, h *Holding, within record.S
 	j.expired(p, s, h, within)
 	j.rejectedOriginals(p, s, h.LackingContent.Within(within), &out)
 	j.rows(p, s, h, &out)
-	out.Values = j.values(p, s.Name, h.values)
+	out.Values = j.values(p, f.Chain, s.Name, h.values)
 	if v := h.values; j.facts.Rows && v != nil && v.err == nil && !v.sampled && (s.keysCounted || h.sharesOffsets) {
 		out.Rows = v.counts()
 	}

@@ -335,7 +335,7 @@ func (a *auditor) countRows(ctx context.Context, f *PartitionFacts, i int, c *co
 		return
 	} else if err != nil {
 		h.Uncount = reason(err)
-		h.corruptFrom = corruptFrom(err, record.NewSpanSet(record.Span{From: f.Chain.Genesis, To: f.Chain.Next}))
+		h.corruptFrom = corruptFrom(err, f.Chain, record.SpanSet{})
 		return
 	}
 	h.Rows = []Rows{}

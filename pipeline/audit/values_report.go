@@ -64,7 +64,7 @@ var statusTexts = map[string]string{
 }
 
 // values judges the comparison of one partition in one sink.
-func (j *judge) values(p record.Partition, sink string, v *valueFacts) *ComparedReport {
+func (j *judge) values(p record.Partition, chain *Chain, sink string, v *valueFacts) *ComparedReport {
 	if v == nil {
 		return nil
 	}
@@ -90,7 +90,7 @@ func (j *judge) values(p record.Partition, sink string, v *valueFacts) *Compared
 		}
 	case j.blames(sink, v.err) && !v.erasing: // erasure replaces files
 		j.found(p, "unreadable", sink, nil, stopped, sink, p, plural.Count(v.Rows, "row"), reason(v.err))
-		j.report.Findings[len(j.report.Findings)-1].Offset = corruptFrom(v.err, v.stoppedAt)
+		j.report.Findings[len(j.report.Findings)-1].Offset = corruptFrom(v.err, chain, v.stoppedAt)
 	case j.facts.inNode && errors.Is(v.err, objstore.ErrArchived):
 		j.unchecked(findingAt(p, "values", sink), stopped+"; set audit.max_age below the age at which files are archived", sink, p, plural.Count(v.Rows, "row"), reason(v.err))
 	default:

@@ -37,11 +37,10 @@ func (a *executor) outlived(ctx context.Context, r *Reader, sink string, repaire
 	if err != nil {
 		return nil, err
 	}
-	suspects = append(suspects, corrupt...)
 	// A corrupt file that can no longer be found may have been deleted, and not restored.
 	mayBeDeleted := func(f change.Finding) bool { return !f.CorruptBeforeRaw(raw).Empty() && !sinks.KeepsLatest(c.Options) }
 	if len(suspects) == 0 && !slices.ContainsFunc(repaired, mayBeDeleted) {
-		return successors, nil
+		return append(successors, corrupt...), nil
 	}
 	a.opt.Progress("counting the rows of sink " + c.Label + " that are older than raw")
 	missing, conclusive, err := a.Config.CountOldRows(ctx, r, sink)
@@ -49,9 +48,13 @@ func (a *executor) outlived(ctx context.Context, r *Reader, sink string, repaire
 		return nil, err
 	}
 	for _, s := range suspects {
-		successor := s.Successor(change.OldRowsMissing, s.expired)
-		if !slices.ContainsFunc(missing, successor.IsRestatedBy) && !(conclusive && s.counted) {
-			successors = append(successors, successor)
+		if !slices.ContainsFunc(missing, s.IsRestatedBy) && !(conclusive && s.counted) {
+			successors = append(successors, s.Successor(change.OldRowsMissing, s.expired))
+		}
+	}
+	for _, f := range corrupt {
+		if !slices.ContainsFunc(missing, f.IsRestatedBy) {
+			successors = append(successors, f)
 		}
 	}
 	return append(successors, slices.DeleteFunc(missing, isStored)...), nil
@@ -68,16 +71,17 @@ func (r *Result) extendToWritten(raw map[record.Partition]record.Span) {
 	}
 }
 
-// suspect is a finding about missing or unreadable rows, some of which may be older than raw.
+// suspect is a finding about missing rows, some of which may be older than raw.
 type suspect struct {
 	change.Finding
 	expired record.Span // the offsets of those rows
-	counted bool        // retention has counted the rows that they should have, so that a count can clear the suspicion
+	counted bool        // retention has counted the rows that they should have
 }
 
-// stillCorrupt returns the findings about corrupt files of sink i that a repair has not replaced. It reads the rows, because
-// a count does not decode all of a file.
-func (s *Reader) stillCorrupt(ctx context.Context, i int, repaired []change.Finding, raw map[record.Partition]record.Span) (suspects []suspect, _ error) {
+// stillCorrupt returns the successors of the findings about corrupt files of sink i that a repair has not replaced. It reads
+// the rows, because a count does not decode all of a file. The successors are not about missing rows, so that their acceptance
+// excuses no later loss.
+func (s *Reader) stillCorrupt(ctx context.Context, i int, repaired []change.Finding, raw map[record.Partition]record.Span) (successors []change.Finding, _ error) {
 	if !slices.ContainsFunc(repaired, change.Finding.IsCorruptFile) {
 		return nil, nil
 	}
@@ -99,13 +103,13 @@ func (s *Reader) stillCorrupt(ctx context.Context, i int, repaired []change.Find
 			unreached := record.Span{From: min(*f.Oldest, extent.From-1), To: extent.From}
 			switch err := readAll(ctx, reader, p, unreached); {
 			case ability.IsCorruptFile(err):
-				suspects = append(suspects, suspect{Finding: f, expired: unreached})
+				successors = append(successors, f.Successor(change.OldRowsWrong, unreached))
 			case IgnoreBlocked(err) != nil && !errors.Is(err, objstore.ErrArchived): // the others would fail every apply
 				return nil, err
 			}
 		}
 	}
-	return suspects, nil
+	return successors, nil
 }
 
 // readAll returns the first error in reading the rows of a span.

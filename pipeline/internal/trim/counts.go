@@ -73,11 +73,15 @@ func (t *Trimmer) countRows(ctx context.Context, p record.Partition, c *proof.Co
 		name := k.Lane.Name()
 		if !k.Tap.Derives() {
 			c.Rows[name] = records
-		} else if rows, ok := countDerived(ctx, k.Sink, p, record.NewSpanSet(read).Difference(erased)); ok {
+			continue
+		}
+		rows, ok, err := countDerived(ctx, k.Sink, p, record.NewSpanSet(read).Difference(erased))
+		if ok {
 			c.Rows[name] = rows
-			if err := t.countLostRows(ctx, p, c, k, records); err != nil {
-				t.opt.Log.Warn("a sink may lack rows of expiring records, and audits will not miss them", "sink", name, "partition", p.String(), "error", err)
-			}
+			err = t.countLostRows(ctx, p, c, k, records)
+		}
+		if err != nil {
+			t.opt.Log.Warn("a sink may lack rows of expiring records, and audits will not miss them", "sink", name, "partition", p.String(), "error", err)
 		}
 	}
 	return nil
@@ -126,17 +130,17 @@ func (t *Trimmer) countRecords(ctx context.Context, p record.Partition, span rec
 
 // countDerived asks the sink, because running its queries again would double their cost. It returns false if the sink
 // is unavailable, or would have to scan a large table.
-func countDerived(ctx context.Context, sink sinks.Sink, p record.Partition, offsets record.SpanSet) (sum int64, ok bool) {
+func countDerived(ctx context.Context, sink sinks.Sink, p record.Partition, offsets record.SpanSet) (sum int64, ok bool, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, countTime)
 	defer cancel()
 	if seeker := ability.SeekerOf(sink); seeker != nil {
 		if how, err := seeker.Lookup(ctx, p.Topic); err != nil || how != ability.ByOffset {
-			return 0, false
+			return 0, false, err
 		}
 	}
 	rows, err := sink.Count(ctx, p, offsets.Spans())
 	for _, n := range rows {
 		sum += n
 	}
-	return sum, err == nil
+	return sum, err == nil, err
 }

@@ -10,7 +10,8 @@ import (
 
 // This file tests corrupt data files whose rows are older than raw.
 
-const acceptOldRows = "raw accept-gaps --stream s --topic hit --sink db --kind old_rows_missing"
+// acceptKind is the command that accepts a finding, up to its kind.
+const acceptKind = "raw accept-gaps --stream s --topic hit --sink db --kind "
 
 // overwriteFirstPage leaves the footer of the oldest file intact, so that only a reader of its rows notices the damage.
 func overwriteFirstPage(l *damageLab) {
@@ -54,23 +55,49 @@ func TestApplyReportsACorruptFileWhoseRecordsHaveExpired_Slow(t *testing.T) {
 	t.Parallel()
 	expireRaw := (*damageLab).expireRaw
 	withoutCounts := func(l *damageLab) { l.stream = "audit: {every: never}" }
-	for name, happen := range map[string]func(*damageLab){
-		"a count has failed":       then(overwriteFile, audits("--rows"), expireRaw),
-		"the footer is intact":     then(overwriteFirstPage, audits("--values"), expireRaw, audits("--values")),
-		"there are no counts":      then(withoutCounts, overwriteFile, audits("--values"), trimRaw, audits("--values")),
-		"the file is then deleted": then(overwriteFile, audits("--values"), expireRaw, deleteFile),
+	for name, c := range map[string]struct {
+		happen func(*damageLab)
+		kind   string
+	}{
+		"a count has failed":       {then(overwriteFile, audits("--rows"), expireRaw), "old_rows_missing"},
+		"the footer is intact":     {then(overwriteFirstPage, audits("--values"), expireRaw, audits("--values")), "old_rows_wrong"},
+		"there are no counts":      {then(withoutCounts, overwriteFile, audits("--values"), trimRaw, audits("--values")), "old_rows_wrong"},
+		"the file is then deleted": {then(overwriteFile, audits("--values"), expireRaw, deleteFile), "old_rows_missing"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			l := newCountedLab(t)
-			happen(l)
-			l.run(exit.Audit, "apply --yes", "--kind old_rows_missing")
-			l.run(exit.Audit, waitLine(hit, l.through), "older than raw")
-			l.run(exit.Done, acceptOldRows)
+			c.happen(l)
+			l.run(exit.Audit, "apply --yes", "--kind "+c.kind)
+			l.run(exit.Audit, waitLine(hit, l.through), "is damaged")
+			l.run(exit.Done, acceptKind+c.kind)
 			l.run(exit.Done, "plan --check")
 			l.run(exit.Done, "audit --values")
 		})
 	}
+}
+
+func TestAcceptingACorruptFileExcusesNoLaterLoss_Slow(t *testing.T) {
+	t.Parallel()
+	l := newCountedLab(t)
+	then(overwriteFirstPage, audits("--values"), (*damageLab).expireRaw)(l)
+	l.run(exit.Audit, "apply --yes", "--kind old_rows_wrong")
+	moveFileBack(l)
+	l.run(exit.Done, acceptKind+"old_rows_wrong")
+	deleteFile(l)
+	l.run(exit.Audit, "audit --values", "old_rows_missing: sink db is missing")
+}
+
+func TestAReplicaKeepsTheFindingAboutACorruptFileWhoseRecordsExpire_Slow(t *testing.T) {
+	t.Parallel()
+	l := newDamageLab(t, "delta", destinations["delta"])
+	then(replica, loadMore, backUpFile, overwriteFile, audits("--values"), (*damageLab).expireRaw)(l)
+	l.run(exit.Audit, "audit --values", "rows are unreadable")
+	l.run(exit.Audit, waitLine(hit, l.through), "is damaged")
+
+	moveFileBack(l)
+	l.run(exit.Done, "apply --yes --partial")
+	l.run(exit.Done, "audit --values")
 }
 
 func TestApplyFindsNoLossIfACorruptOldFileWasRestored_Slow(t *testing.T) {

@@ -49,7 +49,7 @@ func TestApplyReportsLostRowsWhoseRecordsExpireAfterItsPlan_Slow(t *testing.T) {
 	}
 	l.run(exit.Audit, waitLine(hit, l.through), "older than raw")
 
-	l.run(exit.Done, acceptOldRows)
+	l.run(exit.Done, acceptKind+"old_rows_missing")
 	l.run(exit.Done, "audit --values --strict")
 }
 
@@ -78,7 +78,7 @@ func TestApplyReportsLostRowsOfAFilteredTableWhoseRecordsHaveExpired_Slow(t *tes
 			l.configure()
 			l.run(exit.Audit, "apply --yes --partial", "--kind old_rows_missing")
 			l.run(exit.Audit, "audit --values", "older than raw are missing")
-			l.run(exit.Done, acceptOldRows)
+			l.run(exit.Done, acceptKind+"old_rows_missing")
 			l.run(exit.Done, "plan --check")
 			l.run(exit.Done, "audit --values")
 		})
