@@ -80,7 +80,7 @@ func (t *Trimmer) countRows(ctx context.Context, p record.Partition, c *proof.Co
 			c.Rows[name] = rows
 			err = t.countLostRows(ctx, p, c, k, records)
 		}
-		if err != nil {
+		if err != nil && ctx.Err() == nil {
 			t.opt.Log.Warn("a sink may lack rows of expiring records, and audits will not miss them", "sink", name, "partition", p.String(), "error", err)
 		}
 	}
