@@ -31,8 +31,8 @@ func levelOf(value func(sample) float64) func(quarter) float64 {
 	}
 }
 
-// requestsPerCommit returns the median of overlapping windows. The hourly audit falls into only one quarter, and would
-// decide a mean.
+// requestsPerCommit returns the median of overlapping windows. An audit reads all tables, including those of deleted
+// topics, and would decide a mean.
 func (q quarter) requestsPerCommit() float64 {
 	window := min(len(q)-1, 60/sampleEvery)
 	var ratios []float64

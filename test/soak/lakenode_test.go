@@ -44,6 +44,9 @@ func startLakeNode(t *testing.T) *lakeNode {
 	stream.Source.Kafka = harness.Kafka{Brokers: suite.Kafka.Brokers(), Regex: "^" + topicPrefix, Group: topicPrefix}
 	stream.Raw = harness.Raw{To: proxy.URL(name, "raw"), Flush: harness.Flush{Age: "1s"}}
 	stream.Decode = map[string]any{"value": map[string]string{"registry": "main"}}
+	// An audit leaves the runtime's records of its goroutines on the heap, for later ones to use. The hourly default would
+	// put the first audit into any quarter, depending on the time of day, and only that quarter would show the step.
+	stream.Audit = map[string]any{"every": (*turnoverFor / 4).Truncate(time.Second).String()}
 	stream.Quarantine = map[string]any{"to": proxy.URL(name, "quarantine")}
 	stream.Sinks = []harness.Sink{
 		{Name: "delta", Deadline: "1m", Other: map[string]any{"delta": map[string]any{"to": lake + "/delta/{topic}?" + settings, "roll": roll}}},
