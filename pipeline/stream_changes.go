@@ -134,6 +134,10 @@ func (s *Stream) warnOfLateSinks(ctx context.Context, o *openStream, f *change.F
 // recordSettings stores the settings and the place of each sink before it gets a row, unless they are known.
 func (s *Stream) recordSettings(ctx context.Context, o *openStream) error {
 	f, err := s.notePending(ctx, o)
+	// A run that was suspended while it opened may have missed an apply. Its settings would look like those of existing rows.
+	if err == nil && o.session.Fenced(ctx) {
+		return nil
+	}
 	if err == nil {
 		err = s.warnOfNewReplicas(ctx, o, f.Sinks)
 	}

@@ -57,6 +57,17 @@ func (s *Session) Enter(ctx context.Context, sink string) (leave func(wrote bool
 	}, nil
 }
 
+// Fenced reports whether an apply or an erasure has stopped waiting for this run, which can then commit nothing.
+func (s *Session) Fenced(ctx context.Context) bool {
+	if s == nil || !s.opt.Shared {
+		return false
+	}
+	_ = s.check(ctx) // after an error, the last known state decides
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.fenced()
+}
+
 // Committing reports whether a commit that began before a time is still running.
 func (s *Session) Committing(before time.Time) bool {
 	if s == nil {

@@ -74,6 +74,7 @@ var actions = []action{
 	// These have their own tests and are never drawn, because what other actions leave behind may break their time limits.
 	{name: "forget without a node", run: forgetWithoutNode, alone: true, clustered: true},
 	{name: "await the repair of a late rewrite", run: awaitRepairOfLateRewrite, alone: true, clustered: true},
+	{name: "miss an apply while opening", run: missApplyWhileOpening, alone: true, clustered: true},
 	{name: "commit before a swap", run: commitBeforeSwap, alone: true},
 	{name: "fail every way", run: failEveryWay, alone: true, clustered: true},
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,6 +18,39 @@ func TestNodesRepairFilesThatASuspendedNodeReplacedLate_Slow(t *testing.T) {
 	t.Parallel()
 	expectNoViolation(t, scenario{Seed: *seedFlag, Nodes: 3, Shifts: 1, Shift: 10 * time.Second, Gap: 10 * time.Second, Traffic: 3 * time.Second,
 		Actions: []string{"await the repair of a late rewrite"}})
+}
+
+func TestANodeThatMissesAnApplyWhileOpeningLeavesNoPendingEdit_Slow(t *testing.T) {
+	t.Parallel()
+	expectNoViolation(t, scenario{Seed: *seedFlag, Nodes: 3, Shifts: 1, Shift: 10 * time.Second, Gap: 10 * time.Second, Traffic: 3 * time.Second,
+		Actions: []string{"miss an apply while opening"}})
+}
+
+// missApplyWhileOpening suspends a node that has joined a stream's control log, and is about to read the settings of its sinks.
+func missApplyWhileOpening(o *operator) {
+	m := o.machines[1]
+	o.stop(m)
+	o.start(m)
+	var joined atomic.Bool
+	held := m.node.holdRequests(func(r request) bool {
+		if r.writes() && strings.Contains(r.key, "/"+orders+"/_rebuild/nodes/") {
+			joined.Store(true)
+		}
+		return joined.Load() && r.lists() && strings.Contains(r.key, "/"+orders+"/_changes/")
+	})
+	if !o.within(time.Minute, held.caught.Load) {
+		o.fail(stuck, "%v has not read the settings of the sinks", m)
+	}
+	o.suspend(m, func() {
+		edited := o.current()
+		edited.Factor++
+		o.publish(edited)
+		o.apply(o.machines[0])
+	})
+	o.sleep(40 * time.Second)
+	if code := o.twgd(o.machines[0], "plan --check"); code != 0 {
+		o.fail(stuck, "after the apply and the return of %v, `plan --check` exits with %d", m, code)
+	}
 }
 
 // lateTable is the table whose rewrite these actions suspend. Only sinks of plain files replace a file that has rows.
