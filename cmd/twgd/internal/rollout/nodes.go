@@ -233,21 +233,31 @@ func (s *Stream) Restart(ctx context.Context) error {
 			return err
 		}
 	}
+	missed, err := s.orderRestart(ctx)
+	if missed && err == nil {
+		// That node may have opened its new run before it fell silent, and a fence stops only the runs that precede the last order.
+		_, err = s.orderRestart(ctx)
+	}
+	if err != nil || len(s.absent) == 0 {
+		return err
+	}
+	return s.fenceAbsent(ctx)
+}
+
+// orderRestart waits until the nodes have restarted the stream. missed is true if that has made a node absent.
+func (s *Stream) orderRestart(ctx context.Context) (missed bool, _ error) {
 	state, err := s.hold.Update(ctx, func(state *control.State) { state.Restart = state.Number })
 	if err != nil {
-		return err
+		return false, err
 	}
 	restarted := func(p control.Presence) bool { return p.Opened >= state.Restart }
 	if err := s.await(ctx, order{entry: state.Restart, stored: time.Now(), what: "restart the stream", done: restarted}); err != nil {
-		return err
+		return false, err
 	}
 	for _, p := range s.present {
 		delete(s.absent, p.ID)
 	}
-	if len(s.absent) == 0 {
-		return nil
-	}
-	return s.fenceAbsent(ctx)
+	return slices.Contains(slices.Collect(maps.Values(s.absent)), state.Restart+1), nil
 }
 
 // fenceAbsent stops the commits of the nodes that have not restarted, and forgets those nodes.

@@ -107,6 +107,26 @@ func TestEarlierSilenceShortensTheWaitForAnAnswerButNotTheFence(t *testing.T) {
 	}
 }
 
+func TestANodeThatIsSuspendedJustAfterOpeningItsNewRunIsFenced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMember(t, "s", "1.0")
+		var firstRun context.Context
+		firstRun, m.restart = context.WithCancel(t.Context())
+		first := m.join()
+		suspended := make(chan *control.Session, 1)
+		go func() {
+			first.Run(firstRun)
+			suspended <- m.join()
+		}()
+		if _, err := callAndRestart(t, m.missedFor(0)); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := (<-suspended).Enter(t.Context(), "lake"); !errors.Is(err, control.ErrFenced) {
+			t.Errorf("a commit gets %v, want %v", err, control.ErrFenced)
+		}
+	})
+}
+
 func TestACutOffNodeThatReachesTheBucketTakesPart(t *testing.T) {
 	for _, sincePoll := range []time.Duration{time.Second, 15 * time.Second, 29 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
