@@ -3,12 +3,17 @@ package rename
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/objstore/storetest"
+	"github.com/stream-arrow/twgd/internal/record"
+	"github.com/stream-arrow/twgd/pipeline/internal/earlier"
+	"github.com/stream-arrow/twgd/sinks"
+	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
 func findFormerRows(ctx context.Context, bucket objstore.Bucket) ([]FormerRows, error) {
@@ -50,4 +55,47 @@ func TestSearchForFormerRowsSkipsTheFoldersOfOtherPrograms(t *testing.T) {
 	if found, err := findFormerRows(t.Context(), bucket); len(found) > 0 || err != nil {
 		t.Errorf("the search finds %v with the error %v", found, err)
 	}
+}
+
+// filledSink is a file sink whose destination has rows of every topic.
+type filledSink struct{ sinks.Sink }
+
+func (filledSink) Traits() sinks.Traits { return sinks.Traits{Files: true} }
+func (filledSink) Close() error         { return nil }
+
+func (filledSink) Origins(context.Context, string) ([]sinks.Origin, error) {
+	return []sinks.Origin{{}}, nil
+}
+
+// storeFormerStream gives raw a stream that has loaded one partition from the source with this origin.
+func storeFormerStream(t *testing.T, bucket *storetest.FaultBucket, id string, origin []byte) {
+	store, err := raw.Open(t.Context(), raw.Options{Bucket: bucket, Stream: id, Codec: "null"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := record.Partition{Cluster: "c", Topic: "orders"}
+	_, err = store.Begin(t.Context(), p, func(context.Context) (int64, error) { return 0, nil })
+	if err := errors.Join(err, store.Close()); err != nil {
+		t.Fatal(err)
+	}
+	bucket.Put(earlier.OriginKey(id), origin)
+}
+
+func TestSearchForFormerRowsKeepsWhatItHasFoundBeforeAnError(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		bucket, origin, db := storetest.NewFaultBucket(), []byte("source"), Sink{ID: "db", Name: "db"}
+		storeFormerStream(t, bucket, "first", origin)
+		storeFormerStream(t, bucket, "second", origin)
+		checker := Checker{ID: "s", Name: "s", Configured: []string{"s"}, Sinks: []Sink{db}, Origin: origin, Bucket: bucket, Codec: "null"}
+		checker.NewSink = func(_ context.Context, _ *raw.Store, _ int, streamID, _ string) (sinks.Sink, error) {
+			if streamID == "second" {
+				return nil, storetest.ErrFault
+			}
+			return filledSink{}, nil
+		}
+		want := []FormerRows{{stream: "first", sink: db}}
+		if found, err := checker.FindFormerRows(t.Context()); !slices.Equal(found, want) || !errors.Is(err, storetest.ErrFault) {
+			t.Errorf("the search finds %v with the error %v, want %v with the error of the second stream", found, err, want)
+		}
+	})
 }
