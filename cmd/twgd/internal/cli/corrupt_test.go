@@ -3,6 +3,7 @@ package cli
 import (
 	"bytes"
 	"os"
+	"regexp"
 	"testing"
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
@@ -106,4 +107,24 @@ func TestApplyFindsNoLossIfACorruptOldFileWasRestored_Slow(t *testing.T) {
 	then(overwriteFile, audits("--values"), (*damageLab).expireRaw, moveFileBack)(l)
 	l.run(exit.Done, "apply --yes")
 	l.run(exit.Done, "audit --values --strict")
+}
+
+func TestRetentionWarnsIfACorruptFilePreventsTheCountOfAFilteredTable_Slow(t *testing.T) {
+	t.Parallel()
+	l := newDamageLab(t, "from: some, parquet", parquetFolders)
+	l.stream = "audit: {every: 1d}\n    tables: [{name: some, sql: \"select id from s where id > 0\"}]"
+	then(loadMore, loadMore, overwriteFile)(l)
+
+	l.raw = ", fold: 1s, retain: 1ms"
+	l.configure()
+	stop := l.start(l.file)
+	l.until("raw has deleted the file's records", func() bool {
+		l.send(hit) // raw keeps the newest segment
+		return decode[[]chainInfo](l.lab, exit.Done, "raw", "ls", "--topic", hit, "-c", l.file)[0].Genesis > 0
+	})
+	stop()
+	warning := regexp.MustCompile(`level=WARN .*audits will not miss them.* sink=db .*is corrupt`)
+	if !warning.Match(l.lines.Bytes()) {
+		t.Error("retention has logged no warning about the corrupt file")
+	}
 }
