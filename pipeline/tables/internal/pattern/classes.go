@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"unicode"
+
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/unicode15"
 )
 
 // The definitions are those of the GNU C library, which PostgreSQL calls. It counts the digits of other
@@ -16,7 +18,7 @@ func isDigit(r rune) bool { return r >= '0' && r <= '9' }
 
 // IsAlnum reports whether r is a letter or a digit of any script.
 func IsAlnum(r rune) bool {
-	return unicode.In(r, unicode.L, unicode.Nd, unicode.Nl, unicode.Other_Alphabetic, unicode.Other_Lowercase, unicode.Other_Uppercase)
+	return unicode15.In(r, unicode.L, unicode.Nd, unicode.Nl, unicode.Other_Alphabetic, unicode.Other_Lowercase, unicode.Other_Uppercase)
 }
 
 func isSpace(r rune) bool {
@@ -24,7 +26,7 @@ func isSpace(r rune) bool {
 }
 
 func isPrint(r rune) bool {
-	return unicode.In(r, unicode.L, unicode.M, unicode.N, unicode.P, unicode.S, unicode.Zs, unicode.Cf, unicode.Co)
+	return unicode15.In(r, unicode.L, unicode.M, unicode.N, unicode.P, unicode.S, unicode.Zs, unicode.Cf, unicode.Co)
 }
 
 // class has the ranges of a class and those of its complement, as they are written between brackets.
@@ -35,10 +37,10 @@ var classes = map[string]class{
 	"alpha": classOf(func(r rune) bool { return IsAlnum(r) && !isDigit(r) }),
 	"word":  classOf(func(r rune) bool { return IsAlnum(r) || r == '_' }),
 	"upper": classOf(func(r rune) bool {
-		return unicode.In(r, unicode.Lu, unicode.Other_Uppercase) || unicode.ToLower(r) != r
+		return unicode15.In(r, unicode.Lu, unicode.Other_Uppercase) || unicode15.ToLower(r) != r
 	}),
 	"lower": classOf(func(r rune) bool {
-		return unicode.In(r, unicode.Ll, unicode.Other_Lowercase) || unicode.ToUpper(r) != r
+		return unicode15.In(r, unicode.Ll, unicode.Other_Lowercase) || unicode15.ToUpper(r) != r
 	}),
 	"space": classOf(isSpace),
 	"print": classOf(isPrint),

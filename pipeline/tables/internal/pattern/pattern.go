@@ -26,7 +26,7 @@ type Options struct {
 	Reserve func(bytes int64)
 }
 
-// Estimates of the memory for an instruction with its matchers, and for each byte that Translate adds.
+// Estimates of the memory for an instruction with its matchers, and for each byte that the ranges of classes add.
 const (
 	instructionSize = 256
 	classSize       = 2
@@ -65,8 +65,11 @@ func Compile(source string, o Options) (*Pattern, error) {
 	translated := rewritten
 	if !o.Original {
 		translated = Translate(rewritten, o.IgnoreCase || strings.HasPrefix(source, "(?i)"))
-		o.Reserve(classSize * int64(len(translated)-len(rewritten)))
 	}
+	if !o.IgnoreCase && !ignoresCaseInline.MatchString(source) {
+		translated = freezeProperties(translated)
+	}
+	o.Reserve(classSize * int64(len(translated)-len(rewritten)))
 	longest := !lazyQuantifier.MatchString(source)
 	if hasBoundaries {
 		o.Reserve(slotSize * int64(p.groups+1) * instructions(tree))

@@ -51,7 +51,7 @@ var (
 	posixClass = regexp.MustCompile(`^\[:(\^?)([a-z]+):\]`)
 	opening    = regexp.MustCompile(`^\[\^?\]?`) // a closing bracket in first place is a member
 	quotation  = regexp.MustCompile(`^(?s)\\Q.*?(?:\\E|$)`)
-	escape     = regexp.MustCompile(`^\\(?:x[[:xdigit:]]+|(?s:.)?)`)
+	escape     = regexp.MustCompile(`^\\(?:x[[:xdigit:]]+|[pP](?:\{[^}]*\}|[a-zA-Z])|(?s:.)?)`)
 )
 
 // replaceClasses replaces each class by what ranges returns for it.

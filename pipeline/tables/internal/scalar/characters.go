@@ -8,15 +8,16 @@ import (
 	"unicode/utf8"
 
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/pattern"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/unicode15"
 )
 
 // Initcap makes the first letter of each word upper case, and the others lower case.
 func Initcap(m Memory, s string) (string, error) {
 	inWord := false
 	return copied(m, strings.Map(func(r rune) rune {
-		change := unicode.ToUpper
+		change := unicode15.ToUpper
 		if inWord {
-			change = unicode.ToLower
+			change = unicode15.ToLower
 		}
 		inWord = pattern.IsAlnum(r)
 		return change(r)

@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"unicode"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/pattern"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/unicode15"
 )
 
 // Patterns are constants and run on RE2, so matching takes time linear in the text.
@@ -94,7 +94,7 @@ func (c *compiler) regexpSplit(args []*expr) *expr {
 }
 
 func (c *compiler) lower(e *expr) *expr {
-	return apply1(c, text, e, changeCase('A', 'Z', unicode.ToLower))
+	return apply1(c, text, e, changeCase('A', 'Z', unicode15.ToLower))
 }
 
 // pattern returns a constant of limited length.

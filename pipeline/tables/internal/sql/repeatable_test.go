@@ -60,8 +60,8 @@ func TestMemoryLimitIgnoresNeighbors(t *testing.T) {
 // A stored plan must give the same rows on every processor and with every release. If this test fails and
 // the generator has not changed, queries have a new meaning, which needs a new plan version.
 func TestResultsAreStable(t *testing.T) {
-	if unicode.Version != "15.0.0" {
-		t.Errorf("upper, lower and patterns now follow Unicode %s", unicode.Version)
+	if unicode.Version != "17.0.0" { // everything else follows package unicode15
+		t.Errorf("regular expressions that ignore case now follow Unicode %s", unicode.Version)
 	}
 	g, rows, hash := newGenerator(5).original(), newTable(5, 25), sha256.New()
 	for range 1000 {
@@ -75,4 +75,22 @@ func TestResultsAreStable(t *testing.T) {
 	if got, want := fmt.Sprintf("%.8x", hash.Sum(nil)), "0dfb20c901ddc6d8"; got != want {
 		t.Errorf("the digest of the results is %s, want %s", got, want)
 	}
+}
+
+// The expected values are those of the releases that were built with Go 1.26.
+func TestCharactersAfterUnicode15AreUnassigned(t *testing.T) {
+	f := func(expression, input, want string) {
+		t.Helper()
+		wantOutcomes(t, rowsOf(text, input), nil, "select "+expression+" as v from t", `{"v":`+want+`}`)
+	}
+	const ramsHorn, capitalRamsHorn = "\u0264", "\uA7CB" // the capital is new in Unicode 16
+	const newIdeograph, newEmoji = "\U0002EBF0", "\U0001FAE9"
+	f("upper(x)", "é"+ramsHorn, `"É`+ramsHorn+`"`)
+	f("lower(x)", "É"+capitalRamsHorn, `"é`+capitalRamsHorn+`"`)
+	f("initcap(x)", ramsHorn+"é"+newIdeograph+"é", `"`+ramsHorn+"é"+newIdeograph+`É"`)
+	f("x ilike '"+ramsHorn+"'", capitalRamsHorn, "false")
+	f(`regexp_replace(x, '\w', '*', 'g')`, "山"+newIdeograph, `"*`+newIdeograph+`"`)
+	f(`regexp_replace(x, '[^[:print:]]', '*', 'g')`, "😀"+newEmoji, `"😀*"`)
+	f(`regexp_replace(x, '\p{So}', '*', 'g')`, "😀"+newEmoji, `"*`+newEmoji+`"`)
+	f(`regexp_replace(x, '[\PL]', '*', 'g')`, "山1"+newIdeograph, `"山**"`)
 }

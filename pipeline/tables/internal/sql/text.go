@@ -3,21 +3,21 @@ package sql
 import (
 	"net/netip"
 	"strings"
-	"unicode"
 	"unicode/utf8"
 
 	"github.com/stream-arrow/twgd/pipeline/codec/column"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/advice"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/scalar"
 	"github.com/stream-arrow/twgd/pipeline/tables/internal/syntax"
+	"github.com/stream-arrow/twgd/pipeline/tables/internal/unicode15"
 )
 
 func textFunctions() map[string][]overload {
 	characters := fn1(text, integer, func(_ *frame, s string) (int64, error) { return int64(utf8.RuneCountInString(s)), nil })
 	size := func(_ *frame, s string) (int64, error) { return int64(len(s)), nil }
 	return map[string][]overload{
-		"upper":  {fn1(text, text, changeCase('a', 'z', unicode.ToUpper))},
-		"lower":  {fn1(text, text, changeCase('A', 'Z', unicode.ToLower))},
+		"upper":  {fn1(text, text, changeCase('a', 'z', unicode15.ToUpper))},
+		"lower":  {fn1(text, text, changeCase('A', 'Z', unicode15.ToLower))},
 		"length": {characters, fn1(bytea, integer, size)}, "char_length": {characters}, "character_length": {characters},
 		"octet_length": {fn1(text, integer, size), fn1(bytea, integer, size)},
 		"trim":         trimming(strings.Trim), "btrim": trimming(strings.Trim), "ltrim": trimming(strings.TrimLeft), "rtrim": trimming(strings.TrimRight),
