@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"context"
 	"errors"
 	"sync"
 	"sync/atomic"
@@ -26,6 +27,29 @@ func TestRepeatedHandoversAreFast(t *testing.T) {
 		}
 		if worst > 100*time.Millisecond {
 			t.Fatalf("the slowest took %v", worst)
+		}
+	})
+}
+
+func TestEarlierTermDoesNotMakeALeaderReady(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		_, nodes := three(t)
+		grow(t, 3, nodes...)
+		first, second := nodes[0], nodes[1]
+		earlier := first.q.leaderTerm.Load()
+		ok(t, first.q.TransferLeadership(t.Context(), second.id))
+		within(t, time.Second, "the successor may propose", func() bool { return second.q.State().Ready })
+		ok(t, second.q.TransferLeadership(t.Context(), first.id))
+		within(t, time.Second, "the first leader may propose again", func() bool { return first.q.State().Ready })
+
+		// This is the state of a server whose watcher has not run since the first handover.
+		current := first.q.leaderTerm.Swap(earlier)
+		defer first.q.leaderTerm.Store(current)
+		if first.q.State().Ready {
+			t.Error("the leader is ready on the strength of an earlier term")
+		}
+		if _, err := first.q.leading(soon(t, 100*time.Millisecond)); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("a proposal does not wait for the current term: %v", err)
 		}
 	})
 }

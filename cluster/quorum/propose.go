@@ -59,7 +59,7 @@ func (q *Quorum) leading(ctx context.Context) (*leaderTerm, error) {
 		if q.machine.Halted() != nil { // its tables are out of date, whatever Raft says
 			return nil, ErrNotLeader{}
 		}
-		if o := q.leaderTerm.Load(); o != nil {
+		if o := q.readyTerm(); o != nil {
 			return o, nil
 		}
 		if q.raft.State() != raft.Leader {
@@ -275,6 +275,16 @@ type leaderTerm struct {
 	verified atomic.Int64 // until when, by uptime, this server leads for certain; 0 before it asked
 	strict   atomic.Bool  // a successor was told to stand: ask each time
 	left     <-chan struct{}
+}
+
+// readyTerm returns the leaderTerm of Raft's current term, or nil. A server can lose and regain the leadership
+// before watch has ended the earlier leaderTerm, whose tables and clock are then out of date.
+func (q *Quorum) readyTerm() *leaderTerm {
+	o := q.leaderTerm.Load()
+	if o == nil || o.term != q.raft.CurrentTerm() {
+		return nil
+	}
+	return o
 }
 
 // uptime is a monotonic clock: the wall clock is no part of it.

@@ -338,7 +338,7 @@ func (b *notifier) wait() <-chan struct{} {
 func (q *Quorum) State() State {
 	last := q.logs.lastEntry()
 	config := q.logs.config()
-	o := q.leaderTerm.Load()
+	o := q.readyTerm()
 	full, failed := q.health.look()
 	leads, leader, hangs := q.raft.State() == raft.Leader, string(q.leader()), q.health.hangs()
 	if hangs { // raft's main loop waits for the disk: what it says of leaders is of before

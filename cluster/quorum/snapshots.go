@@ -156,7 +156,7 @@ func (q *Quorum) restore(ctx context.Context, r io.Reader, size int64) error {
 		return err
 	}
 	defer q.gate.reopen()
-	o := q.leaderTerm.Load()
+	o := q.readyTerm()
 	if o == nil {
 		return q.notLeader()
 	}

@@ -159,7 +159,7 @@ func (q *Quorum) Bootstrap(ctx context.Context) error {
 func (q *Quorum) installed(ctx context.Context) error {
 	for {
 		rung := q.bell.wait()
-		if q.leaderTerm.Load() != nil {
+		if q.readyTerm() != nil {
 			return nil
 		}
 		if err := q.health.refuses(); err != nil {
@@ -202,7 +202,7 @@ func (q *Quorum) transferLeadership(ctx context.Context, id raft.ServerID) error
 		return err
 	}
 	defer q.gate.reopen()
-	o := q.leaderTerm.Load()
+	o := q.readyTerm()
 	if o == nil {
 		return q.notLeader()
 	}
