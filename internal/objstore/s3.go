@@ -72,6 +72,9 @@ func openS3(ctx context.Context, u *url.URL, opt Options) (Bucket, error) {
 		o.DisableLogOutputChecksumValidationSkipped = true
 		if credentials, ok := cfg.Credentials.(renewable); ok {
 			o.APIOptions = append(o.APIOptions, expiryRetry{credentials}.install)
+			if retryer, ok := o.Retryer.(aws.RetryerV2); ok {
+				o.Retryer = retryerWithoutExpiry{retryer}
+			}
 		}
 	})
 	b, err := s3blob.OpenBucket(ctx, up.client, u.Host, nil)

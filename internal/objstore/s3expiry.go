@@ -50,6 +50,16 @@ func (m expiryRetry) HandleFinalize(ctx context.Context, in middleware.FinalizeI
 	return next.HandleFinalize(ctx, in)
 }
 
+// retryerWithoutExpiry leaves expired tokens to expiryRetry. The SDK cannot renew our credentials, so it
+// would pause and send the same token again.
+type retryerWithoutExpiry struct{ aws.RetryerV2 }
+
+// IsErrorRetryable implements aws.Retryer.
+func (r retryerWithoutExpiry) IsErrorRetryable(err error) bool {
+	code, _ := answer(err)
+	return !awskeys.IsExpiry(code) && r.RetryerV2.IsErrorRetryable(err)
+}
+
 // expiredToken returns the session token whose expiry has failed a request, or "" after any other result.
 func expiredToken(err error) string {
 	if err == nil {
