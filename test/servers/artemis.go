@@ -152,13 +152,13 @@ func installProton(ctx context.Context) (string, error) {
 
 // installArtemis returns the broker's class path.
 func installArtemis(ctx context.Context) (string, error) {
-	java, err := need("Artemis", "java", "apt-get install openjdk-17-jre-headless")
+	java, err := need("Artemis", "java", installJava)
 	if err != nil {
 		return "", err
 	}
 	sum := sha256.Sum256(artemisSource)
 	dir, err := installed(ctx, fmt.Sprintf("artemis-%s-%x", artemisVersion, sum[:4]), func(ctx context.Context, dir string) error {
-		mvn, err := need("Artemis", "mvn", "apt-get install maven")
+		mvn, err := need("Artemis", "mvn", installMaven)
 		pom, source := filepath.Join(dir, "pom.xml"), filepath.Join(dir, "TestBroker.java")
 		if err = errors.Join(err, os.WriteFile(pom, artemisPom, 0o644), os.WriteFile(source, artemisSource, 0o644)); err != nil {
 			return err

@@ -38,11 +38,11 @@ func Bento(ctx context.Context) (program string, err error) {
 }
 
 func buildBento(ctx context.Context, dir string) error {
-	goTool, err := need("Bento", "go", "Go 1.26 or newer from https://go.dev/dl/")
+	goTool, err := need("Bento", "go", installGo)
 	if err != nil {
 		return err
 	}
-	module := "module bento\n\ngo 1.26\n\nrequire github.com/warpstreamlabs/bento " + BentoVersion + "\n"
+	module := "module bento\n\ngo 1.27\n\nrequire github.com/warpstreamlabs/bento " + BentoVersion + "\n"
 	for name, text := range map[string]string{"go.mod": module, "main.go": bentoMain} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
 			return fmt.Errorf("write Bento's module: %w", err)

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 )
 
+// duckDeltaVersion is the latest release of DuckDB whose Delta extension is published as a Python package.
 const duckDeltaVersion = "1.5.5"
 
 const deltaPrelude = `import glob, json
@@ -35,14 +36,7 @@ func DeltaPythonPath(ctx context.Context) (string, error) {
 // DeltaReaders is like [DeltaPython]. In the script, duck() returns a DuckDB connection that has the function
 // delta_scan for local tables. It installs DuckDB on first use.
 func DeltaReaders(ctx context.Context, script string, in, out any, args ...string) error {
-	python, err := installDeltaSharing(ctx)
-	if err != nil {
-		return err
-	}
-	dir, err := installed(ctx, "duckdb-delta-"+duckDeltaVersion, func(ctx context.Context, dir string) error {
-		return runTool(ctx, nil, python, "-m", "pip", "install", "-q", "--no-input", "--disable-pip-version-check", "--target", dir, "--no-deps",
-			"duckdb=="+duckDeltaVersion, "duckdb-extension-delta=="+duckDeltaVersion)
-	})
+	dir, err := pythonLibrary(ctx, "duckdb-delta", "--no-deps", "duckdb=="+duckDeltaVersion, "duckdb-extension-delta=="+duckDeltaVersion)
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 
 const (
 	deltaSharingVersion = "1.4.2"
-	deltalakeVersion    = "1.7.0"
+	deltalakeVersion    = "1.8.0"
 )
 
 // DeltaPython is like PythonJSON, for a script that imports delta_sharing, which is the official
@@ -23,18 +23,7 @@ func DeltaPython(ctx context.Context, script string, in, out any, args ...string
 
 // installDeltaSharing makes an environment of its own, because the client needs an older pyarrow.
 func installDeltaSharing(ctx context.Context) (interpreter string, err error) {
-	python, err := need("the Delta Sharing client", "python3", "apt-get install python3 python3-venv")
-	if err != nil {
-		return "", err
-	}
-	dir, err := installed(ctx, "delta-sharing-"+deltaSharingVersion+"-"+deltalakeVersion, func(ctx context.Context, dir string) error {
-		if err := runTool(ctx, nil, python, "-m", "venv", dir); err != nil {
-			return err
-		}
-		return runTool(ctx, nil, filepath.Join(dir, "bin", "python"), "-m", "pip", "install", "-q", "--no-input",
-			"--disable-pip-version-check", "delta-sharing=="+deltaSharingVersion, "deltalake=="+deltalakeVersion)
-	})
-	return filepath.Join(dir, "bin", "python"), err
+	return pythonEnvironment(ctx, "delta-sharing", "delta-sharing=="+deltaSharingVersion, "deltalake=="+deltalakeVersion)
 }
 
 // DeltaSpark is like [Spark], with Delta Lake's extension. It installs that on first use.
@@ -57,7 +46,7 @@ const deltaSparkVersion = "3.5.10"
 // mavenJars returns the class path of some artifacts, without their dependencies.
 func mavenJars(ctx context.Context, name string, artifacts ...string) (string, error) {
 	dir, err := installed(ctx, name, func(ctx context.Context, dir string) error {
-		mvn, err := need("Delta Lake for Spark", "mvn", "apt-get install maven")
+		mvn, err := need("Delta Lake for Spark", "mvn", installMaven)
 		for _, artifact := range artifacts {
 			if err == nil {
 				err = runTool(ctx, nil, mvn, "-q", "-B", "-ntp", mavenDependency+":copy", "-Dartifact="+artifact, "-DoutputDirectory="+dir)

@@ -28,7 +28,7 @@ import (
 // listing at a key.
 const (
 	fakeGCSVersion = "v1.56.1"
-	azuriteVersion = "3.37.0"
+	azuriteVersion = "3.38.0"
 )
 
 const azuriteAccount, azuriteKey = "twgdtest", "twgd-test-secret"
@@ -185,7 +185,7 @@ func signAzurite(query url.Values) {
 
 func installFakeGCS(ctx context.Context) (program string, err error) {
 	dir, err := installed(ctx, "fake-gcs-server-"+fakeGCSVersion, func(ctx context.Context, dir string) error {
-		goTool, err := need("fake-gcs-server", "go", "Go 1.26 or newer from https://go.dev/dl/")
+		goTool, err := need("fake-gcs-server", "go", installGo)
 		if err != nil {
 			return err
 		}
@@ -197,7 +197,7 @@ func installFakeGCS(ctx context.Context) (program string, err error) {
 }
 
 func installAzurite(ctx context.Context) (script string, err error) {
-	npm, err := need("Azurite", "npm", "install Node.js 20 or newer, with npm")
+	npm, err := need("Azurite", "npm", installNode)
 	if err != nil {
 		return "", err
 	}

@@ -69,14 +69,7 @@ func Rustc(ctx context.Context, args ...string) error {
 
 // installLxml returns a folder for the PYTHONPATH of the interpreter that Python returns.
 func installLxml(ctx context.Context) (string, error) {
-	python, err := Python(ctx)
-	if err != nil {
-		return "", err
-	}
-	environment := filepath.Base(filepath.Dir(filepath.Dir(python)))
-	return installed(ctx, "lxml-"+lxmlVersion+"-"+environment, func(ctx context.Context, dir string) error {
-		return runTool(ctx, nil, python, "-m", "pip", "install", "-q", "--no-input", "--disable-pip-version-check", "--target", dir, "lxml=="+lxmlVersion)
-	})
+	return pythonLibrary(ctx, "lxml", "lxml=="+lxmlVersion)
 }
 
 // Sidecar is a Python script that has pyarrow and lxml, and takes the option --listen.

@@ -130,12 +130,12 @@ func (s *IcebergServer) Close() (err error) {
 
 // installIceberg returns the catalog's class path.
 func installIceberg(ctx context.Context) (string, error) {
-	java, err := need("the Iceberg catalog", "java", "apt-get install openjdk-17-jre-headless")
+	java, err := need("the Iceberg catalog", "java", installJava)
 	if err != nil {
 		return "", err
 	}
 	jars, err := installed(ctx, "iceberg-"+IcebergVersion, func(ctx context.Context, dir string) error {
-		mvn, err := need("the Iceberg catalog", "mvn", "apt-get install maven")
+		mvn, err := need("the Iceberg catalog", "mvn", installMaven)
 		pom := filepath.Join(dir, "pom.xml")
 		if err = errors.Join(err, os.WriteFile(pom, icebergPom, 0o644)); err != nil {
 			return err
@@ -171,11 +171,11 @@ func installIcebergReaders(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return installed(ctx, "pyiceberg-"+pyicebergVersion, func(ctx context.Context, dir string) error {
-		pip := []string{"-m", "pip", "install", "-q", "--no-input", "--disable-pip-version-check", "--target", dir}
-		return errors.Join(
-			runTool(ctx, nil, python, append(pip, "pyiceberg[pyiceberg-core]=="+pyicebergVersion, "pytz")...),
-			runTool(ctx, nil, python, append(pip, "--no-deps", "duckdb-extension-iceberg==1.5.5", "duckdb-extension-httpfs==1.5.5")...))
+	reader := []string{"pyiceberg[pyiceberg-core]==" + pyicebergVersion, "pytz"}
+	extensions := []string{"--no-deps", "duckdb-extension-iceberg==2.0.0", "duckdb-extension-httpfs==2.0.0"}
+	return installed(ctx, pythonCacheName("pyiceberg", slices.Concat(reader, extensions)), func(ctx context.Context, dir string) error {
+		target := []string{"--target", dir}
+		return errors.Join(pipInstall(ctx, python, slices.Concat(target, reader)), pipInstall(ctx, python, slices.Concat(target, extensions)))
 	})
 }
 

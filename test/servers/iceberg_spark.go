@@ -50,7 +50,7 @@ func (s *IcebergServer) Spark(ctx context.Context, script string, args ...string
 func installIcebergJar(ctx context.Context, artifact string) (string, error) {
 	name := artifact + "-" + IcebergVersion
 	dir, err := installed(ctx, name, func(ctx context.Context, dir string) error {
-		mvn, err := need("Iceberg's Spark runtime", "mvn", "apt-get install maven")
+		mvn, err := need("Iceberg's Spark runtime", "mvn", installMaven)
 		if err != nil {
 			return err
 		}

@@ -27,6 +27,7 @@ func Install(ctx context.Context, out io.Writer) error {
 		{"Apache Iceberg " + IcebergVersion, installIceberg},
 		{"pyiceberg " + pyicebergVersion, installIcebergReaders},
 		{"Apache Pulsar " + pulsarVersion, installPulsar},
+		{"pulsar-client " + pulsarPythonVersion, PulsarPythonPath},
 		{"RabbitMQ", installRabbitMQ},
 		{"pika", installPika},
 		{"Artemis " + artemisVersion, installArtemis},

@@ -12,14 +12,14 @@ import (
 const kafkaVersion = "4.4.0"
 
 // mavenDependency is the plugin that fetches jars.
-const mavenDependency = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1"
+const mavenDependency = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0"
 
 //go:embed kafka.pom.xml
 var kafkaPom []byte
 
 // installKafka returns the folder with the broker's jars.
 func installKafka(ctx context.Context) (lib string, err error) {
-	if _, err := need("Kafka", "java", "apt-get install openjdk-17-jre-headless"); err != nil {
+	if _, err := need("Kafka", "java", installJava); err != nil {
 		return "", err
 	}
 	dir, err := installed(ctx, "kafka-"+kafkaVersion, fetchKafka)
@@ -27,7 +27,7 @@ func installKafka(ctx context.Context) (lib string, err error) {
 }
 
 func fetchKafka(ctx context.Context, dir string) error {
-	mvn, err := need("Kafka", "mvn", "apt-get install maven")
+	mvn, err := need("Kafka", "mvn", installMaven)
 	if err != nil {
 		return err
 	}

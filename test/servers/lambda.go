@@ -59,7 +59,7 @@ func Lambda(ctx context.Context, dir string, env []string) (*LambdaEmulator, err
 }
 
 func buildLambdaEmulator(ctx context.Context, dir string) error {
-	goTool, err := need("The Lambda emulator", "go", "Go 1.26 or newer from https://go.dev/dl/")
+	goTool, err := need("The Lambda emulator", "go", installGo)
 	if err != nil {
 		return err
 	}

@@ -8,11 +8,11 @@ import (
 
 // installJars returns the folder with the dependencies of a Maven project. name is its folder in the cache.
 func installJars(ctx context.Context, program, name string, project []byte) (lib string, err error) {
-	if _, err := need(program, "java", "apt-get install openjdk-17-jre-headless"); err != nil {
+	if _, err := need(program, "java", installJava); err != nil {
 		return "", err
 	}
 	dir, err := installed(ctx, name, func(ctx context.Context, dir string) error {
-		mvn, err := need(program, "mvn", "apt-get install maven")
+		mvn, err := need(program, "mvn", installMaven)
 		if err != nil {
 			return err
 		}

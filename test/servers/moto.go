@@ -3,7 +3,6 @@ package servers
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"os"
 	"os/exec"
@@ -82,16 +81,5 @@ func (s *MotoServer) Close() error {
 }
 
 func installMoto(ctx context.Context) (interpreter string, err error) {
-	python, err := need("moto", "python3", "apt-get install python3 python3-venv")
-	if err != nil {
-		return "", err
-	}
-	dir, err := installed(ctx, "moto-"+motoVersion, func(ctx context.Context, dir string) error {
-		if err := runTool(ctx, nil, python, "-m", "venv", dir); err != nil {
-			return fmt.Errorf("create a Python environment: %w", err)
-		}
-		return runTool(ctx, nil, filepath.Join(dir, "bin", "python"), "-m", "pip", "install", "-q", "--no-input",
-			"--disable-pip-version-check", "--no-compile", "moto[glue,s3]=="+motoVersion, "flask", "flask-cors")
-	})
-	return filepath.Join(dir, "bin", "python"), err
+	return pythonEnvironment(ctx, "moto", "--no-compile", "moto[glue,s3]=="+motoVersion, "flask", "flask-cors")
 }

@@ -1,7 +1,6 @@
 package servers
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"os"
@@ -22,7 +21,7 @@ const NessieVersion = "0.99.0"
 // endpoint of the bucket but no credentials, so twgd needs [S3Server.Env]. Kill discards all tables.
 // DuckDB is not set up for it.
 func Nessie(ctx context.Context, s3 *S3Server) (_ *IcebergServer, err error) {
-	java, err := installJava21(ctx)
+	javaHome, err := olderJava(ctx, "21")
 	if err != nil {
 		return nil, err
 	}
@@ -58,7 +57,7 @@ func Nessie(ctx context.Context, s3 *S3Server) (_ *IcebergServer, err error) {
 		storage + "request-signing-enabled=false", // Spark cannot reach the signer of this release
 		storage + "access-key=urn:nessie-secret:quarkus:keys", "-Dkeys.name=" + s3.AccessKey(), "-Dkeys.secret=" + s3.SecretKey(),
 		"-jar", jar}
-	s.process = &process{name: "Nessie", command: func() *exec.Cmd { return exec.Command(java, args...) }, death: syscall.SIGKILL,
+	s.process = &process{name: "Nessie", command: func() *exec.Cmd { return exec.Command(filepath.Join(javaHome, "bin", "java"), args...) }, death: syscall.SIGKILL,
 		log: filepath.Join(s.dir, "nessie.log"), ready: s.serving, limit: 5 * time.Minute}
 	return s, s.Start(ctx)
 }
@@ -66,7 +65,7 @@ func Nessie(ctx context.Context, s3 *S3Server) (_ *IcebergServer, err error) {
 // installNessie returns the server's jar.
 func installNessie(ctx context.Context) (string, error) {
 	dir, err := installed(ctx, "nessie-"+NessieVersion, func(ctx context.Context, dir string) error {
-		mvn, err := need("Nessie", "mvn", "apt-get install maven")
+		mvn, err := need("Nessie", "mvn", installMaven)
 		if err != nil {
 			return err
 		}
@@ -74,23 +73,4 @@ func installNessie(ctx context.Context) (string, error) {
 			"-Dartifact=org.projectnessie.nessie:nessie-quarkus:"+NessieVersion+":jar:runner", "-DoutputDirectory="+dir)
 	})
 	return filepath.Join(dir, "nessie-quarkus-"+NessieVersion+"-runner.jar"), err
-}
-
-// installJava21 returns the program java of a Java 21 that the machine has, or else of conda-forge's.
-func installJava21(ctx context.Context) (string, error) {
-	homes, _ := filepath.Glob("/usr/lib/jvm/*")
-	for _, home := range append(homes, os.Getenv("JAVA_HOME")) {
-		if release, err := os.ReadFile(home + "/release"); err == nil && bytes.Contains(release, []byte(`JAVA_VERSION="21`)) {
-			return filepath.Join(home, "bin", "java"), nil
-		}
-	}
-	dir, err := installed(ctx, "openjdk-21", func(ctx context.Context, dir string) error {
-		micromamba, err := need("Java 21", "micromamba", "see https://mamba.readthedocs.io/en/latest/installation/micromamba-installation.html")
-		if err != nil {
-			return err
-		}
-		return runTool(ctx, nil, micromamba, "create", "--yes", "--quiet", "--prefix", filepath.Join(dir, "env"), "--override-channels",
-			"--channel", "conda-forge", "openjdk=21")
-	})
-	return filepath.Join(dir, "env", "bin", "java"), err
 }

@@ -35,29 +35,9 @@ const (
 //go:embed pulsar.pom.xml
 var pulsarPom []byte
 
-// installPulsar returns a folder with the broker's jars in lib, and Apache's Python client in python.
-func installPulsar(ctx context.Context) (string, error) {
-	if _, err := need("Pulsar", "java", "apt-get install openjdk-17-jre-headless"); err != nil {
-		return "", err
-	}
-	python, err := Python(ctx)
-	if err != nil {
-		return "", err
-	}
-	return installed(ctx, "pulsar-"+pulsarVersion+"-"+pulsarPythonVersion, func(ctx context.Context, dir string) error {
-		mvn, err := need("Pulsar", "mvn", "apt-get install maven")
-		if err != nil {
-			return err
-		}
-		pom := filepath.Join(dir, "pom.xml")
-		if err := os.WriteFile(pom, pulsarPom, 0o644); err != nil {
-			return err
-		}
-		return errors.Join(
-			runTool(ctx, nil, mvn, "-q", "-B", "-ntp", "-f", pom, mavenDependency+":copy-dependencies", "-DoutputDirectory="+filepath.Join(dir, "lib")),
-			runTool(ctx, nil, python, "-m", "pip", "install", "-q", "--no-input", "--disable-pip-version-check",
-				"--target", filepath.Join(dir, "python"), "pulsar-client=="+pulsarPythonVersion))
-	})
+// installPulsar returns the folder with the broker's jars.
+func installPulsar(ctx context.Context) (lib string, err error) {
+	return installJars(ctx, "Pulsar", "pulsar-"+pulsarVersion, pulsarPom)
 }
 
 // PulsarPython is like PythonJSON, for a script that imports Apache's client, pulsar.
@@ -75,7 +55,7 @@ func PulsarJava(ctx context.Context, file string, out any, args ...string) error
 	if err != nil {
 		return err
 	}
-	cmd := exec.CommandContext(ctx, "java", append([]string{"-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", filepath.Join(dir, "lib", "*"), file}, args...)...)
+	cmd := exec.CommandContext(ctx, "java", append([]string{"-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", filepath.Join(dir, "*"), file}, args...)...)
 	var problems bytes.Buffer
 	cmd.Stderr = &problems
 	printed, err := cmd.Output()
@@ -88,8 +68,7 @@ func PulsarJava(ctx context.Context, file string, out any, args ...string) error
 
 // PulsarPythonPath returns the folder from which a script can import pulsar.
 func PulsarPythonPath(ctx context.Context) (string, error) {
-	dir, err := installPulsar(ctx)
-	return filepath.Join(dir, "python"), err
+	return pythonLibrary(ctx, "pulsar-client", "pulsar-client=="+pulsarPythonVersion)
 }
 
 // PulsarOptions shape a server.
@@ -117,13 +96,13 @@ func Pulsar(ctx context.Context, options PulsarOptions) (*PulsarServer, error) {
 		service, admin, _ := strings.Cut(external, ",")
 		return &PulsarServer{URL: service, AdminURL: admin}, nil
 	}
-	installation, err := installPulsar(ctx)
+	lib, err := installPulsar(ctx)
 	if err != nil {
 		return nil, err
 	}
 	p := &PulsarServer{}
 	if err = p.configure(options); err == nil {
-		p.process = &process{name: "Pulsar", command: func() *exec.Cmd { return p.command(installation) }, death: syscall.SIGKILL,
+		p.process = &process{name: "Pulsar", command: func() *exec.Cmd { return p.command(lib) }, death: syscall.SIGKILL,
 			log: filepath.Join(p.dir, "pulsar.log"), ready: p.answers, limit: 10 * time.Minute}
 		err = p.Start(ctx)
 	}
@@ -215,14 +194,14 @@ func (p *PulsarServer) writeChain() error {
 	return os.WriteFile(filepath.Join(p.dir, "chain.pem"), chain, 0o644)
 }
 
-func (p *PulsarServer) command(installation string) *exec.Cmd {
+func (p *PulsarServer) command(lib string) *exec.Cmd {
 	args := []string{"-Xmx512m", "-XX:MaxDirectMemorySize=512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:+ExitOnOutOfMemoryError",
 		"-Dlog4j2.configurationFile=log4j2.properties", "-Dio.netty.tryReflectionSetAccessible=true"}
 	for _, module := range []string{"java.base/sun.net", "java.base/java.lang", "java.base/java.nio", "java.base/java.util.zip", "java.base/jdk.internal.misc",
 		"java.base/jdk.internal.platform", "java.management/sun.management", "jdk.management/com.sun.management.internal"} {
 		args = append(args, "--add-opens", module+"=ALL-UNNAMED")
 	}
-	cmd := exec.Command("java", append(args, "-cp", filepath.Join(installation, "lib", "*"), "org.apache.pulsar.PulsarStandaloneStarter",
+	cmd := exec.Command("java", append(args, "-cp", filepath.Join(lib, "*"), "org.apache.pulsar.PulsarStandaloneStarter",
 		"-c", "standalone.conf", "--no-functions-worker", "--no-stream-storage", "--advertised-address", "127.0.0.1",
 		"--bookkeeper-dir", filepath.Join(p.dir, "bookkeeper"), "--metadata-dir", filepath.Join(p.dir, "metadata"))...)
 	cmd.Dir = p.dir

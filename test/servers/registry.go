@@ -97,11 +97,11 @@ func (s *RegistryServer) Close() error {
 
 // installRegistry returns the folder with the registry's jars.
 func installRegistry(ctx context.Context) (jars string, err error) {
-	if _, err := need("the schema registry", "java", "apt-get install openjdk-17-jre-headless"); err != nil {
+	if _, err := need("the schema registry", "java", installJava); err != nil {
 		return "", err
 	}
 	return installed(ctx, "apicurio-"+apicurioVersion, func(ctx context.Context, dir string) error {
-		mvn, err := need("the schema registry", "mvn", "apt-get install maven")
+		mvn, err := need("the schema registry", "mvn", installMaven)
 		if err != nil {
 			return err
 		}

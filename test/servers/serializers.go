@@ -22,7 +22,7 @@ var (
 
 // Run runs a Java source file with the serializers on its class path. It installs them on first use.
 func (s Serializers) Run(ctx context.Context, env []string, source string, args ...string) error {
-	mvn, err := need("the serializers", "mvn", "apt-get install maven")
+	mvn, err := need("the serializers", "mvn", installMaven)
 	if err != nil {
 		return err
 	}
@@ -39,7 +39,7 @@ func (s Serializers) Run(ctx context.Context, env []string, source string, args 
 	return runTool(ctx, env, "java", append([]string{"-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", filepath.Join(dir, "*"), source}, args...)...)
 }
 
-const grpcioToolsVersion = "1.85.1"
+const grpcioToolsVersion = "1.86.1"
 
 // ProtobufPython is like PythonJSON, for a script that uses protoc or Confluent's Protobuf serializer.
 func ProtobufPython(ctx context.Context, script string, in, out any, args ...string) error {
@@ -51,12 +51,5 @@ func ProtobufPython(ctx context.Context, script string, in, out any, args ...str
 }
 
 func installProtobuf(ctx context.Context) (string, error) {
-	python, err := Python(ctx)
-	if err != nil {
-		return "", err
-	}
-	return installed(ctx, "grpcio-tools-"+grpcioToolsVersion, func(ctx context.Context, dir string) error {
-		return runTool(ctx, nil, python, "-m", "pip", "install", "-q", "--no-input", "--disable-pip-version-check", "--no-compile",
-			"--target", dir, "grpcio-tools=="+grpcioToolsVersion, "googleapis-common-protos==1.76.0")
-	})
+	return pythonLibrary(ctx, "grpcio-tools", "--no-compile", "grpcio-tools=="+grpcioToolsVersion, "googleapis-common-protos==1.76.1")
 }

@@ -37,6 +37,14 @@ const (
 	EnvRegistry = "TWGD_E2E_REGISTRY"
 )
 
+// Instructions for installing the runtimes that several servers share.
+const (
+	installGo    = "install Go 1.27 or newer from https://go.dev/dl/"
+	installJava  = "install Java 25 from https://adoptium.net/"
+	installMaven = "install Maven 3.10 from https://maven.apache.org/"
+	installNode  = "install Node.js 26, with npm, from https://nodejs.org/"
+)
+
 // need finds a program in PATH, or returns an error that says what needs it and how to install it.
 func need(who, program, how string) (string, error) {
 	path, err := exec.LookPath(program)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 )
 
 // SparkVersions are the releases of Apache Spark that the tests use.
@@ -27,6 +28,14 @@ func runSpark(ctx context.Context, version string, env []string, script string, 
 	if err != nil {
 		return err
 	}
+	if strings.HasPrefix(version, "3.") {
+		// Spark 3 supports no Java after 17.
+		javaHome, err := olderJava(ctx, "17")
+		if err != nil {
+			return err
+		}
+		env = append(env, "JAVA_HOME="+javaHome)
+	}
 	dir, err := os.MkdirTemp("", "twgd-spark-")
 	if err != nil {
 		return fmt.Errorf("create Spark's directory: %w", err)
@@ -46,19 +55,8 @@ sys.excepthook = lambda _, e, __: print(*(l for l in repr(e).splitlines() + str(
 
 // installSpark returns a Python interpreter that has pyspark.
 func installSpark(ctx context.Context, version string) (interpreter string, err error) {
-	if _, err := need("Spark", "java", "apt-get install openjdk-17-jre-headless"); err != nil {
+	if _, err := need("Spark", "java", installJava); err != nil {
 		return "", err
 	}
-	python, err := need("Spark", "python3", "apt-get install python3 python3-venv")
-	if err != nil {
-		return "", err
-	}
-	dir, err := installed(ctx, "spark-"+version, func(ctx context.Context, dir string) error {
-		if err := runTool(ctx, nil, python, "-m", "venv", dir); err != nil {
-			return err
-		}
-		return runTool(ctx, nil, filepath.Join(dir, "bin", "python"), "-m", "pip", "install", "-q", "--no-input",
-			"--disable-pip-version-check", "--no-cache-dir", "--no-compile", "pyspark=="+version)
-	})
-	return filepath.Join(dir, "bin", "python"), err
+	return pythonEnvironment(ctx, "spark", "--no-cache-dir", "--no-compile", "pyspark=="+version)
 }

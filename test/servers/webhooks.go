@@ -9,13 +9,13 @@ func WebhookSDKs(ctx context.Context) (dir string, err error) {
 	if err != nil {
 		return "", err
 	}
-	npm, err := need("GitHub's webhook library", "npm", "apt-get install npm")
+	npm, err := need("GitHub's webhook library", "npm", installNode)
 	if err != nil {
 		return "", err
 	}
-	return installed(ctx, "webhook-sdks-1", func(ctx context.Context, dir string) error {
-		if err := runTool(ctx, nil, python, "-m", "pip", "install", "-q", "--no-input", "--disable-pip-version-check", "--no-compile",
-			"--target", dir, "stripe==17.2.0", "slack_sdk==3.53.0", "standardwebhooks==1.4.2"); err != nil {
+	packages := []string{"stripe==17.2.0", "slack_sdk==3.53.1", "standardwebhooks==1.4.2"}
+	return installed(ctx, pythonCacheName("webhook-sdks", packages), func(ctx context.Context, dir string) error {
+		if err := pipInstall(ctx, python, append([]string{"--no-compile", "--target", dir}, packages...)); err != nil {
 			return err
 		}
 		return runTool(ctx, nil, npm, "install", "--prefix", dir, "--ignore-scripts", "--no-audit", "--no-fund", "@octokit/webhooks-methods@6.0.0")

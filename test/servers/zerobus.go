@@ -1,9 +1,6 @@
 package servers
 
-import (
-	"context"
-	"path/filepath"
-)
+import "context"
 
 const zerobusSDK = "1.10.0"
 
@@ -14,13 +11,10 @@ func ZerobusClient(ctx context.Context, script string, args ...string) error {
 	if err != nil {
 		return err
 	}
-	dir, err := installed(ctx, "zerobus-sdk-"+zerobusSDK, func(ctx context.Context, dir string) error {
-		return runTool(ctx, nil, python, "-m", "pip", "install", "-q", "--no-input", "--disable-pip-version-check",
-			"--target", filepath.Join(dir, "lib"), "databricks-zerobus-ingest-sdk=="+zerobusSDK)
-	})
+	dir, err := pythonLibrary(ctx, "zerobus-sdk", "databricks-zerobus-ingest-sdk=="+zerobusSDK)
 	if err != nil {
 		return err
 	}
 	const findSDK = "import sys; sys.path.append(sys.argv.pop(1))\n"
-	return runTool(ctx, pythonEnv(python), python, append([]string{"-I", "-c", findSDK + script, filepath.Join(dir, "lib")}, args...)...)
+	return runTool(ctx, pythonEnv(python), python, append([]string{"-I", "-c", findSDK + script, dir}, args...)...)
 }
