@@ -24,9 +24,9 @@ CHURN_TIMEOUT ?= $(shell echo $$((600 + 30 * $(STEPS))))s
 CHAOS_TIMEOUT ?= $(shell echo $$((2400 + 5 * $(FAULTS))))s
 SHUTDOWN_TIMEOUT ?= $(shell echo $$((600 + 30 * $(SHUTDOWNS))))s
 STATICCHECK_VERSION := v0.8.2
-GOVULNCHECK_VERSION := v1.10.0
+GOVULNCHECK_VERSION := v1.11.0
 # The toolchain of releases, which the go command downloads if necessary. Raise it when make vuln reports the standard library.
-RELEASE_TOOLCHAIN := go1.27.3
+RELEASE_TOOLCHAIN := go1.27.5
 VULNDB ?= https://vuln.go.dev
 
 # Like test/servers: what is downloaded or built for the tests is kept between runs.
@@ -328,7 +328,7 @@ bench-peers: build
 demo: build
 	@bin/twgd demo $(ARGS)
 
-##   site           build the manual as a static site with an offline search in bin/site; needs Python 3.11 or newer with venv
+##   site           build the manual as a static site with an offline search in bin/site; needs Python 3.14 or newer with venv
 .PHONY: site
 site: MKDOCS = $(CACHE)/mkdocs-$(firstword $(shell cksum docs/site/requirements.txt))
 site:
@@ -389,7 +389,7 @@ help:
 
 .PHONY: go
 go:
-	@command -v $(GO) >/dev/null || { echo "Go is missing; 1.26 or newer is needed: https://go.dev/dl/" >&2; exit 1; }
+	@command -v $(GO) >/dev/null || { echo "Go is missing; 1.27 or newer is needed: https://go.dev/dl/" >&2; exit 1; }
 	@have=$$($(GO) env GOVERSION 2>/dev/null || (cd / && GOTOOLCHAIN=local $(GO) version | awk '{print $$3}')); \
-	[ "$$(printf '%s\n' go1.26 "$$have" | sort -V | head -n 1)" = go1.26 ] || \
-		{ echo "Go 1.26 or newer is needed, this is $${have:-unknown}: https://go.dev/dl/" >&2; exit 1; }
+	[ "$$(printf '%s\n' go1.27 "$$have" | sort -V | head -n 1)" = go1.27 ] || \
+		{ echo "Go 1.27 or newer is needed, this is $${have:-unknown}: https://go.dev/dl/" >&2; exit 1; }

@@ -26,7 +26,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           # The jobs share a cache key, and only the tests profit from the cache.
           cache: ${{ matrix.target == 'test' }}
       - run: make ${{ matrix.target }}

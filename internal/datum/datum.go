@@ -4,12 +4,11 @@ package datum
 
 import (
 	"encoding/base64"
+	"encoding/json/jsontext"
 	"fmt"
 	"math"
 	"strconv"
 	"time"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // Kind is the type of a Value.

@@ -2,11 +2,10 @@ package datum
 
 import (
 	"encoding/json"
+	"encoding/json/jsontext"
 	"fmt"
 	"math"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // MaxDepth and MaxValues bound the nesting and the number of values in one decoded document.

@@ -3,14 +3,13 @@ package dedup
 import (
 	"bytes"
 	"encoding/binary"
+	"encoding/json/jsontext"
 	"fmt"
 	"io"
 	"math"
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/stream-arrow/twgd/pipeline/schema"
 )

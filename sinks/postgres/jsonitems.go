@@ -2,8 +2,7 @@ package postgres
 
 import (
 	"bytes"
-
-	"github.com/go-json-experiment/json/jsontext"
+	"encoding/json/jsontext"
 )
 
 // jsonItems iterates over an array or an object that a decoder has already validated.

@@ -7,10 +7,9 @@ package rest
 import (
 	"cmp"
 	"context"
+	"encoding/json/jsontext"
 	"errors"
 	"strconv"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/stream-arrow/twgd/internal/client/oauth"
 	"github.com/stream-arrow/twgd/internal/config"

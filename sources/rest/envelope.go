@@ -1,11 +1,10 @@
 package rest
 
 import (
+	"encoding/json/jsontext"
 	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/stream-arrow/twgd/sources/internal/jsonpath"
 )

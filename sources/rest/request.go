@@ -3,13 +3,12 @@ package rest
 import (
 	"bytes"
 	"cmp"
+	"encoding/json/jsontext"
 	"io"
 	"net/http"
 	"net/url"
 	"regexp"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/stream-arrow/twgd/sources/internal/webclient"
 )

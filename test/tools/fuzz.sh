@@ -11,15 +11,11 @@ corpus=$("$go" env GOCACHE)/fuzz
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
 
-# overdue: Go before 1.27 may report the end of the time itself as a failure (go.dev/issue/75804). A real one has written its input, or
-# says something else.
-overdue() { grep -qx '    context deadline exceeded' "$tmp/output" && ! grep -qE 'Failing input|panic|fuzzing process' "$tmp/output"; }
-
 # fuzz PACKAGE NAME TIME runs one target. Minimizing is limited, because it would use up a short run.
 fuzz() {
 	echo "fuzz: $1 $2 for $3"
 	(cd "$1" && "$tmp/test" -test.paniconexit0 -test.run '^$' -test.fuzz "^$2\$" -test.fuzztime "$3" -test.fuzzminimizetime 20x -test.fuzzcachedir "$corpus/$path") 2>&1 |
-		tee "$tmp/output" || overdue
+		tee "$tmp/output"
 }
 
 # last PATTERN prints the number that the last matching line of the output has in place of \([0-9]*\), or 0.

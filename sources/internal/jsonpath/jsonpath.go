@@ -3,11 +3,10 @@ package jsonpath
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"errors"
 	"slices"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // Path lists field names, outermost first. A nil Path finds nothing, and an empty one the whole document.

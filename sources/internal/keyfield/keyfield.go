@@ -3,10 +3,9 @@ package keyfield
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"iter"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // Of returns the key that the named field of a JSON object gives: the contents of a string, and any

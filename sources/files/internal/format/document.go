@@ -2,12 +2,11 @@ package format
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
 	"unicode/utf8"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/stream-arrow/twgd/sources/files/internal/text"
 	"github.com/stream-arrow/twgd/sources/internal/jsonpath"
