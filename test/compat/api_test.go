@@ -104,7 +104,7 @@ func readAPI(t *testing.T, release string) (out []*types.Package) {
 	for _, file := range archive.File {
 		r, err := file.Open()
 		harness.Must(t, err)
-		imports := map[string]*types.Package{}
+		imports := standardAliases()
 		p, err := gcexportdata.Read(r, token.NewFileSet(), imports, strings.TrimSuffix(file.Name, ".x"))
 		harness.Must(t, errors.Join(err, r.Close()))
 		followMoves(imports)

@@ -3,6 +3,7 @@
 package compat
 
 import (
+	"go/token"
 	"go/types"
 	"reflect"
 	"strings"
@@ -39,4 +40,14 @@ func followMoves(imports map[string]*types.Package) {
 			reflect.NewAt(path.Type(), path.Addr().UnsafePointer()).Elem().SetString(module + "/" + current)
 		}
 	}
+}
+
+// standardAliases returns the imports with which to start reading a recording. Since Go 1.27, json.RawMessage is an alias
+// of jsontext.Value, also for the programs that were written against a release. The recordings have the former type.
+func standardAliases() map[string]*types.Package {
+	jsontext, json := types.NewPackage("encoding/json/jsontext", "jsontext"), types.NewPackage("encoding/json", "json")
+	value := types.NewNamed(types.NewTypeName(token.NoPos, jsontext, "Value", nil), types.NewSlice(types.Typ[types.Byte]), nil)
+	jsontext.Scope().Insert(value.Obj())
+	json.Scope().Insert(types.NewTypeName(token.NoPos, json, "RawMessage", value))
+	return map[string]*types.Package{json.Path(): json, jsontext.Path(): jsontext}
 }

@@ -40,10 +40,12 @@ type writeOnly struct{}
 
 var _ json.Unmarshaler = (*writeOnly)(nil)
 
-func (*writeOnly) UnmarshalJSON([]byte) error { return errors.ErrUnsupported }
+var errWriteOnly = errors.New("the value cannot be read")
+
+func (*writeOnly) UnmarshalJSON([]byte) error { return errWriteOnly }
 
 func TestOfRefusesAValueThatCannotBeReadBack(t *testing.T) {
-	if _, err := Of(&writeOnly{}, &Dictionary{}); !errors.Is(err, errors.ErrUnsupported) {
+	if _, err := Of(&writeOnly{}, &Dictionary{}); !errors.Is(err, errWriteOnly) {
 		t.Errorf("got %v", err)
 	}
 }
