@@ -14,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"filippo.io/age"
 	"go.uber.org/goleak"
 
 	"github.com/stream-arrow/twgd/internal/objstore"
@@ -95,10 +94,7 @@ func buckets(t *testing.T, f func(t *testing.T, b objstore.Bucket)) {
 // keyPair returns a recipient and the file with its identity.
 func keyPair(t *testing.T) (recipient, file string) {
 	t.Helper()
-	id, err := age.GenerateX25519Identity()
-	if err != nil {
-		t.Fatal(err)
-	}
+	id := identity(t)
 	file = filepath.Join(t.TempDir(), "identity")
 	if err := os.WriteFile(file, []byte(id.String()+"\n"), 0o600); err != nil {
 		t.Fatal(err)

@@ -36,6 +36,7 @@ func unpack(b []byte, with ...age.Identity) (head, []byte, error) {
 }
 
 func identity(t testing.TB) *age.X25519Identity {
+	//lint:ignore SA1019 Released configurations have X25519 keys.
 	id, err := age.GenerateX25519Identity()
 	if err != nil {
 		t.Fatal(err)

@@ -81,22 +81,27 @@ func Open(bucket objstore.Bucket, cluster string, opt Options) (*Place, error) {
 
 // CheckRecipient returns an error for an invalid age recipient, without repeating it.
 func CheckRecipient(text string) error {
-	if r, err := age.ParseRecipients(strings.NewReader(text)); err != nil || len(r) != 1 {
-		return errors.New("invalid age recipient: must start with age1")
+	_, err := parseRecipient(text)
+	return err
+}
+
+// parseRecipient accepts an X25519 or a post-quantum recipient.
+func parseRecipient(text string) (age.Recipient, error) {
+	//lint:ignore SA1019 Released configurations have X25519 recipients, which the replacement refuses.
+	parsed, err := age.ParseRecipients(strings.NewReader(text))
+	if err != nil || len(parsed) != 1 {
+		return nil, errors.New("invalid age recipient: must start with age1")
 	}
-	return nil
+	return parsed[0], nil
 }
 
 func recipients(texts []string) (all []age.Recipient, err error) {
 	for i, t := range texts {
-		if err := CheckRecipient(t); err != nil {
-			return nil, fmt.Errorf("backup: recipient %d: %w", i+1, err)
-		}
-		r, err := age.ParseRecipients(strings.NewReader(t))
+		r, err := parseRecipient(t)
 		if err != nil {
 			return nil, fmt.Errorf("backup: recipient %d: %w", i+1, err)
 		}
-		all = append(all, r...)
+		all = append(all, r)
 	}
 	return all, nil
 }

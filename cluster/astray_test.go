@@ -42,7 +42,7 @@ func TestRestoreIsRefusedWherePeersHaveAnotherSecret(t *testing.T) {
 // Backups that are there and cannot be read are not thrown away for empty tables.
 func TestRestoreIsRefusedWithoutTheIdentity(t *testing.T) {
 	bubble(t, func(l *lab) {
-		id, err := age.GenerateX25519Identity()
+		id, err := age.GenerateHybridIdentity()
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -93,7 +93,7 @@ func (s *Spill) write(g *group) {
 	if len(g.buffer) == 0 {
 		return
 	}
-	data := s2.Encode(s.scratch[:cap(s.scratch)], g.buffer)
+	data := s2.EncodeSnappy(s.scratch[:cap(s.scratch)], g.buffer)
 	if cap(data) <= 2*segmentSize {
 		s.scratch = data
 	}
