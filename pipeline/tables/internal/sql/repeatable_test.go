@@ -77,7 +77,7 @@ func TestResultsAreStable(t *testing.T) {
 	}
 }
 
-// The expected values are those of the releases that were built with Go 1.26.
+// In Unicode 15.0, the newer characters in this test have no case and belong to no class.
 func TestCharactersAfterUnicode15AreUnassigned(t *testing.T) {
 	f := func(expression, input, want string) {
 		t.Helper()
