@@ -2,6 +2,7 @@ package harness
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -30,6 +31,9 @@ type Node struct {
 	MemoryLimit string // node.memory_limit; empty: none
 
 	Env map[string]string // overrides variables of the process and its commands
+
+	// CommandLimit is how long Ask and Audit wait for a command to end. Zero means defaultCommandLimit.
+	CommandLimit time.Duration
 
 	Registries []any // the section "registries"; empty: none
 
@@ -283,6 +287,9 @@ func (n *Node) WaitUntil(what string, bound time.Duration, cond func(StreamStatu
 	})
 }
 
+// defaultCommandLimit leaves time for a reader, which waits for one minute behind an abandoned claim.
+const defaultCommandLimit = 2 * time.Minute
+
 // Ask runs another command of the program with the node's configuration, and returns its exit code
 // and all that it printed.
 func (n *Node) Ask(args ...string) (code int, printed string) {
@@ -298,9 +305,10 @@ func (n *Node) ask(args ...string) (code int, stdout, stderr string) {
 	cmd.Stdout, cmd.Stderr = &out, &errs
 	child, err := servers.Spawn(cmd, syscall.SIGKILL)
 	Must(n.t, err)
-	if !child.Wait(2 * time.Minute) { // a reader waits for one minute behind an abandoned claim
+	limit := cmp.Or(n.CommandLimit, defaultCommandLimit)
+	if !child.Wait(limit) {
 		child.Signal(syscall.SIGKILL)
-		n.t.Fatalf("twgd %q did not end within two minutes", args)
+		n.t.Fatalf("twgd %q did not end within %v", args, limit)
 	}
 	return child.Code(), out.String(), errs.String()
 }

@@ -55,6 +55,7 @@ func startLakeNode(t *testing.T) *lakeNode {
 	registry := map[string]any{"name": "main", "confluent": map[string][]string{"urls": {startRegistry(t)}}}
 	n.Node = suite.Node(t, "lakes", stream)
 	n.Registries = []any{registry}
+	n.CommandLimit = 2*time.Minute + *turnoverFor/6 // the closing audit reads every file of the run
 	// Each sample prints the heap profile, which keeps every stack that has ever allocated. That would take ever more of
 	// the node's CPU time, so allocations are only recorded on request.
 	n.Env = map[string]string{"GODEBUG": "memprofilerate=0"}
@@ -146,7 +147,10 @@ func (n *lakeNode) wantAllRecords(load *turnover) {
 			return fmt.Sprint(rows, " rows and ", rejects, " rejects"), rows == load.rows && rejects == load.rejects
 		})
 	}
-	if code, report := n.Audit(); code != 0 || len(report.Findings) > 0 {
+	began := time.Now()
+	code, report := n.Audit()
+	n.t.Logf("the closing audit took %v", time.Since(began).Round(time.Second))
+	if code != 0 || len(report.Findings) > 0 {
 		n.t.Errorf("audit exited with code %d: %+v", code, report.Findings)
 	}
 }
