@@ -54,3 +54,10 @@ func TestEveryEarlierReleaseIsRecorded(t *testing.T) {
 		}
 	}
 }
+
+func TestReadersUseThePythonOfTheProject(t *testing.T) {
+	want := captures(t, ".python-version", `(\d+\.\d+)`)
+	if got := captures(t, "test/servers/python_install.go", `const pythonRelease = "(.+)"`); !slices.Equal(got, want) {
+		t.Errorf("test/servers/python_install.go installs for Python %s, but .python-version has %s", got, want)
+	}
+}
