@@ -19,7 +19,7 @@ func measureFunctions(ctx context.Context, b *bench) error {
 	}
 	defer os.RemoveAll(dir)
 	module := filepath.Join(dir, "mask.wasm")
-	if err := servers.Clang(ctx, "--target=wasm32", "-O2", "-nostdlib", "-mbulk-memory", "-Wl,--no-entry", "-o", module, "docs/examples/functions/mask.c"); err != nil {
+	if err := servers.Clang(ctx, "-std=c23", "--target=wasm32", "-O2", "-nostdlib", "-Wl,--no-entry", "-o", module, "docs/examples/functions/mask.c"); err != nil {
 		return err
 	}
 	_, typed, _, err := b.typedFlows(ctx, "bench_functions", "key")

@@ -106,7 +106,7 @@ __attribute__((export_name("luhn"))) int luhn(char *text, int size) { return 0; 
 func TestFunctionsInC_Long(t *testing.T) {
 	t.Parallel()
 	clang := func(args ...string) error { return servers.Clang(t.Context(), args...) }
-	module := buildExample(t, "mask.c", "clang", clang)
+	module := buildExample(t, "mask.c", "clang-22", clang)
 	b := layFunctions(t, idAndText, "select case when luhn(text) then 'card' else mask(text) end as masked from s",
 		map[string]any{"name": "mask", "wasm": module, "takes": []string{"text"}, "returns": "text"},
 		map[string]any{"name": "luhn", "wasm": module, "takes": []string{"text"}, "returns": "boolean"})

@@ -18,10 +18,10 @@ const (
 )
 
 func installClang(ctx context.Context) (string, error) {
-	if _, err := Program(ctx, "wasm-ld", "lld"); err != nil {
+	if _, err := Program(ctx, "wasm-ld-22", "lld-22"); err != nil {
 		return "", err
 	}
-	return Program(ctx, "clang", "clang")
+	return Program(ctx, "clang-22", "clang-22")
 }
 
 // Clang runs the C compiler, which can link WebAssembly.
@@ -34,7 +34,7 @@ func Clang(ctx context.Context, args ...string) error {
 }
 
 // wasiPackages are those of Debian that docs/examples/functions/build-xslt.sh asks for.
-var wasiPackages = []string{"clang-14", "lld-14", "llvm-14", "wasi-libc", "libclang-rt-14-dev-wasm32", "dpkg-dev"}
+var wasiPackages = []string{"clang-22", "lld-22", "llvm-22", "wasi-libc", "libclang-rt-22-dev-wasm32", "dpkg-dev"}
 
 // InstallWASI installs the tools that compile C libraries to WebAssembly, unless dpkg has them all.
 func InstallWASI(ctx context.Context) error {

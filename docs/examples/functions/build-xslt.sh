@@ -6,7 +6,7 @@
 # The further files are those that the stylesheet imports, includes or opens with document(). Give all paths relative
 # to the working directory. The script needs Debian 12 with these packages:
 #
-#   apt-get install clang-14 lld-14 llvm-14 wasi-libc libclang-rt-14-dev-wasm32 dpkg-dev
+#   apt-get install clang-22 lld-22 llvm-22 wasi-libc libclang-rt-22-dev-wasm32 dpkg-dev
 #
 # The first run downloads Debian's sources of libxml2 and libxslt, and compiles them into ~/.cache/twgd-xslt.
 # Delete that folder to get newer sources.
@@ -24,7 +24,7 @@ for file; do
 	[ -s "$file" ] || fail "$file is missing or empty"
 	[[ $file =~ ^[A-Za-z0-9._/-]+$ ]] || fail "$file: a path may have only letters, digits, dots, slashes, hyphens and underscores"
 done
-for needed in /usr/bin/{clang-14,wasm-ld-14,llvm-ar-14,dpkg-source,make} /usr/lib/wasm32-wasi/libc.a /usr/lib/llvm-14/lib/clang/*/lib/wasi; do
+for needed in /usr/bin/{clang-22,wasm-ld-22,llvm-ar-22,dpkg-source,make} /usr/lib/wasm32-wasi/libc.a /usr/lib/llvm-22/lib/clang/*/lib/wasi; do
 	[ -e "$needed" ] || fail "$needed is missing; the beginning of this script lists the packages to install"
 done
 
@@ -33,8 +33,8 @@ libraries=${XDG_CACHE_HOME:-$HOME/.cache}/twgd-xslt
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-cc="clang-14 --target=wasm32-wasi"
-cflags="-O2 -mbulk-memory -ftls-model=local-exec" # without the last flag, this clang crashes
+cc="clang-22 --target=wasm32-wasi -Wno-deprecated" # the C library of Debian 12 is installed under this older name of the target
+cflags=-O2
 
 # download_sources uses the system's mirrors and keys, but lists of its own, so it needs no privileges.
 download_sources() {
@@ -50,7 +50,7 @@ download_sources() {
 
 # compile_libraries leaves the headers and the static libraries in the folder built.
 compile_libraries() {
-	local configure=(./configure "CC=$cc" "CFLAGS=$cflags" AR=llvm-ar-14 RANLIB=llvm-ranlib-14 NM=llvm-nm-14
+	local configure=(./configure "CC=$cc" "CFLAGS=$cflags" AR=llvm-ar-22 RANLIB=llvm-ranlib-22 NM=llvm-nm-22
 		--host=wasm32-unknown-none --disable-shared --disable-dependency-tracking --without-python)
 	local make=(make "-j$(nproc)" ACLOCAL=: AUTOCONF=: AUTOMAKE=: AUTOHEADER=:)
 	mkdir -p built/{libxml,libxslt,libexslt}
@@ -87,7 +87,7 @@ fi
 {
 	n=0
 	for file; do
-		echo "static const unsigned char file$((n++))[] = {$(od -An -v -tu1 "$file" | sed 's/[0-9]\+/&,/g')};"
+		printf 'static const unsigned char file%d[] = {\n#embed <%s>\n};\n' $((n++)) "$file"
 	done
 	echo "static const struct file files[] = {"
 	n=0
@@ -97,6 +97,6 @@ fi
 	echo "};"
 } >"$work/embedded.h"
 
-# shellcheck disable=SC2086 # cc and cflags have several words
-$cc $cflags -mexec-model=reactor -Wl,--stack-first,-z,stack-size=1048576,--strip-all -I"$libraries" -I"$work" \
+# shellcheck disable=SC2086 # cc has several words
+$cc $cflags -std=c23 --embed-dir=. -mexec-model=reactor -Wl,--stack-first,-z,stack-size=1048576,--strip-all -I"$libraries" -I"$work" \
 	-o "$module" "$here/xslt.c" -L"$libraries" -lexslt -lxslt -lxml2

@@ -1,16 +1,15 @@
 // Two functions for twgd, without a C library. Build them with
 //
-//   clang --target=wasm32 -O2 -nostdlib -mbulk-memory -Wl,--no-entry -o mask.wasm mask.c
+//   clang-22 -std=c23 --target=wasm32 -O2 -nostdlib -Wl,--no-entry -o mask.wasm mask.c
 //
 // and configure them as
 //
 //   {name: mask, wasm: mask.wasm, takes: [text], returns: text}
 //   {name: luhn, wasm: mask.wasm, takes: [text], returns: boolean}
 
-#include <stdbool.h>
 #include <stdint.h>
 
-#define EXPORT(name) __attribute__((export_name(name)))
+#define EXPORT(name) [[clang::export_name(name)]]
 
 enum status { VALUE, NULL_VALUE, ERROR };
 
