@@ -121,9 +121,7 @@ func (n *Node) self() members.Process {
 func (n *Node) present() checkIn {
 	c, r := checkIn{Mode: n.o.Mode, Instance: n.o.Instance, Level: fsm.HighestLevel()}, n.current()
 	c.Process = n.self()
-	if n.o.Digest != nil {
-		c.Digest = n.o.Digest()
-	}
+	c.Digest = n.digest()
 	n.mu.Lock()
 	if n.mu.answer != nil {
 		c.MembersVersion = n.mu.answer.MembersVersion

@@ -40,8 +40,7 @@ type presence struct {
 	Instance string `json:"instance"`
 	Nonce    uint64 `json:"nonce"`
 	Exited   bool   `json:"exited,omitempty"`
-
-	digest string // only check-ins have it
+	Digest   string `json:"digest,omitempty"` // see Options.Digest
 }
 
 // sighting is the latest check-in or presence of a server.
@@ -62,10 +61,18 @@ func (n *Node) sendPresence(ctx context.Context, exited bool) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, exitWithin)
 	defer cancel()
-	_, err := call[struct{}](ctx, n, at.Address, methodPresence, presence{ID: n.id(), Instance: n.o.Instance, Nonce: n.nonce, Exited: exited})
+	_, err := call[struct{}](ctx, n, at.Address, methodPresence, presence{ID: n.id(), Instance: n.o.Instance, Nonce: n.nonce, Exited: exited, Digest: n.digest()})
 	if !errors.Is(ctx.Err(), context.Canceled) {
 		n.redirect(at, err)
 	}
+}
+
+// digest returns the summary of this node's configuration, or "" if it has none.
+func (n *Node) digest() string {
+	if n.o.Digest == nil {
+		return ""
+	}
+	return n.o.Digest()
 }
 
 func (n *Node) handlePresence(_ context.Context, peer rpc.Peer, p presence) (none struct{}, err error) {
@@ -105,7 +112,7 @@ func (l *leader) processes(rows members.Rows) (list []ProcessStatus) {
 		contact[l.mu.view.Nodes[i].ID] = l.mu.view.Nodes[i].Contact
 	}
 	for id, s := range l.mu.sighted {
-		p := ProcessStatus{Node: members.NameOf(id), Instance: s.Instance, Nonce: s.Nonce, Digest: s.digest, State: ProcessSilent}
+		p := ProcessStatus{Node: members.NameOf(id), Instance: s.Instance, Nonce: s.Nonce, Digest: s.Digest, State: ProcessSilent}
 		switch {
 		case s.Exited:
 			p.State = ProcessExited

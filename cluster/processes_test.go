@@ -53,6 +53,36 @@ func TestNodesLearnWhichProcessesRun_Slow(t *testing.T) {
 	})
 }
 
+// Without its digest, a node that drains would count as one of another release.
+func TestANodeKeepsItsDigestWhileItsStreamsDrain(t *testing.T) {
+	bubble(t, func(l *lab) {
+		var digestOfN4 atomic.Value
+		digestOfN4.Store("")
+		observe := func(o *Options) {
+			o.Observe = func(list []ProcessStatus) {
+				for _, p := range list {
+					if p.Node == "n4" && p.State == ProcessRunning {
+						digestOfN4.Store(p.Digest)
+					}
+				}
+			}
+		}
+		l.run("n1", observe)
+		l.run("n2")
+		l.run("n3")
+		draining := l.run("n4", func(o *Options) { o.Digest = func() string { return "files" } })
+		l.until(time.Minute, "the digest arrives", func() bool { return digestOfN4.Load() == "files" })
+
+		draining.stop()
+		l.until(time.Minute, "the release", draining.n.stopped)
+		time.Sleep(10 * time.Second)
+		if got := digestOfN4.Load(); got != "files" {
+			t.Errorf("while its streams drain, n4 has the digest %q", got)
+		}
+		close(draining.drained)
+	})
+}
+
 // sevenNodes runs a cluster in which n6 and n7 have no role.
 func (l *lab) sevenNodes() {
 	l.threeAndStandbys()
