@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/stream-arrow/twgd/test/fleet"
 )
 
 // Exit codes of twgd.
@@ -24,7 +26,7 @@ func (f *fault) ask(n *node, allowed []int, args ...string) (code int) {
 }
 
 func (f *fault) judge(n *node, allowed []int, args []string, code int, printed string) int {
-	const logged = 600 // bytes at the end, where a command gives its result or its error
+	const logged = 8 << 10 // bytes at the end, which have the result or the error, and the progress of a slow command
 	f.logf("%s on %s exited with code %d: %q", args, n.Name, code, printed[max(0, len(printed)-logged):])
 	if code != 0 && !slices.Contains(allowed, code) {
 		f.report(finding{Kind: "command", Where: args[0], Text: fmt.Sprintf("%s on %s exited with code %d: %s", args, n.Name, code, printed)})
@@ -120,7 +122,7 @@ func (f *fault) rebuild() {
 	for time.Since(began) < time.Minute || f.stored("raw/"+st.Name+"/_rebuild/lease.json") {
 		if nodes := f.responsiveNodes(); len(nodes) > 0 {
 			n := pick(f.dice, nodes)
-			code, printed := n.AskAndInterrupt(90*time.Second, patience, args...)
+			code, printed := n.AskAndInterrupt(fleet.Interrupt{After: 90 * time.Second}, patience, args...)
 			if f.judge(n, []int{exitFailed, exitRefused}, args, code, printed) == 0 {
 				f.finished.add("rebuilds")
 				return
@@ -133,7 +135,8 @@ func (f *fault) rebuild() {
 }
 
 // apply edits a stream's decoding in a way that changes no value, and repeats `twgd apply` until it has finished.
-// The first attempts are interrupted early. The checker looks first, as before a rebuild.
+// The first attempts are interrupted early. An interrupt is a fault too, so none comes once the cluster is healing.
+// The checker looks first, as before a rebuild.
 func (f *fault) apply() {
 	st := f.pickChanging()
 	if st.WithoutRaw || st.Table || f.inLastThird() || !f.take(editing) || !f.take(changeOf(st, f.kind)) {
@@ -154,7 +157,7 @@ func (f *fault) apply() {
 	for limit := between(f.dice, 2*time.Second, 20*time.Second); sleep(f.ctx, 3*time.Second); limit = min(4*limit, max(patience, *healFlag)) {
 		if nodes := f.responsiveNodes(); len(nodes) > 0 {
 			n := pick(f.dice, nodes)
-			code, printed := n.AskAndInterrupt(limit, patience, args...)
+			code, printed := n.AskAndInterrupt(fleet.Interrupt{After: limit, Unless: f.healing.Load}, patience, args...)
 			if f.judge(n, []int{exitFailed, exitRefused}, args, code, printed) == 0 {
 				f.finished.add("applies")
 				return

@@ -73,6 +73,7 @@ type soak struct {
 	busy      sync.Map             // resources that faults have taken
 	wiped     []string             // server ids of the lost disks
 	leaving   atomic.Pointer[node] // about to be removed permanently; producers give it work
+	healing   atomic.Bool          // the last fault has begun
 	hidden    hidden
 	tally     tally // faults by kind
 	finished  tally // erasures, rebuilds and copies
@@ -218,6 +219,7 @@ func (s *soak) exercise() {
 	}
 	sampler.Go(func() { s.sample(s.ctx) })
 	s.inject()
+	s.healing.Store(true)
 	healed := s.heal(stopProducing)
 	stopProducing() // even if healing has failed, because records that are still on their way would count as lost
 	if s.ctx.Err() == nil {

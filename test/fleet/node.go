@@ -321,24 +321,26 @@ func (n *Node) Ask(args ...string) (code int, printed string) {
 // AskWithin is Ask with another time limit.
 func (n *Node) AskWithin(limit time.Duration, args ...string) (code int, printed string) {
 	n.fleet.Helper()
-	return n.ask(0, limit, args...)
+	return n.AskAndInterrupt(Interrupt{}, limit, args...)
 }
 
-// AskAndInterrupt is AskWithin for a command that gets SIGINT if it still runs after some time. The
-// limit counts from then.
-func (n *Node) AskAndInterrupt(after, limit time.Duration, args ...string) (code int, printed string) {
-	n.fleet.Helper()
-	return n.ask(after, limit, args...)
+// Interrupt says when a command that still runs gets SIGINT. With the zero value, it gets none.
+type Interrupt struct {
+	After  time.Duration
+	Unless func() bool // asked at that time; may be nil
 }
 
-func (n *Node) ask(interruptAfter, limit time.Duration, args ...string) (code int, printed string) {
+func (i Interrupt) waived() bool { return i.Unless != nil && i.Unless() }
+
+// AskAndInterrupt is AskWithin for a command that may be interrupted. The limit counts from the time of the interrupt.
+func (n *Node) AskAndInterrupt(interrupt Interrupt, limit time.Duration, args ...string) (code int, printed string) {
 	n.fleet.Helper()
 	cmd := n.command(args...)
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out
 	child, err := n.host.Start(cmd)
 	harness.Must(n.fleet, err)
-	if interruptAfter > 0 && !child.Wait(interruptAfter) {
+	if interrupt.After > 0 && !child.Wait(interrupt.After) && !interrupt.waived() {
 		_ = child.Signal(syscall.SIGINT) // it may end at this moment
 	}
 	if !child.Wait(limit) {
