@@ -81,6 +81,7 @@ func (h *history) restoreBackup() {
 	maps.Copy(h.store.commits, b.commits)
 	h.restored = true
 	h.findingOutdated = h.valuesFailed
+	h.repairUnaudited = h.auditFailed
 	h.noteAccident()
 	if h.oneIn(4) {
 		return

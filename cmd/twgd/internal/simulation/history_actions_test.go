@@ -226,6 +226,8 @@ func (h *history) audit() { h.auditWith([]string{"--rows", "--values"}[h.IntN(2)
 func (h *history) auditWith(option string) {
 	expected, reason := h.expectAudit()
 	code := h.twgd("audit " + option)
+	h.auditFailed = code == exit.Audit
+	h.repairUnaudited = false
 	if option == "--values" {
 		h.valuesFailed = code == exit.Audit
 		h.findingOutdated = false
@@ -303,7 +305,13 @@ func (h *history) applyEdit() {
 		h.withFaults(func(p *process) { h.command(p, line) })
 		h.verify()
 	}
-	if code := h.twgd(line); code != exit.Done {
+	code := h.twgd(line)
+	if code == exit.Audit && h.repairUnaudited {
+		// The finding stands until an audit has seen the restored table. The message names that audit, and it must be enough.
+		h.auditWith("--values")
+		code = h.twgd(line)
+	}
+	if code != exit.Done {
 		h.fail(refused, "the apply has exited with %d", code)
 	}
 }

@@ -76,6 +76,9 @@ type history struct {
 
 	valuesFailed    bool // the last audit of values has findings
 	findingOutdated bool // a backup has replaced the table since then
+
+	auditFailed     bool // the last audit of either kind has findings
+	repairUnaudited bool // a backup has replaced the table since then
 }
 
 // runHistories does not return. It counts each action in ticks, to show that the clock has not stopped.
