@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -80,6 +81,27 @@ func TestANodeKeepsItsDigestWhileItsStreamsDrain(t *testing.T) {
 			t.Errorf("while its streams drain, n4 has the digest %q", got)
 		}
 		close(draining.drained)
+	})
+}
+
+func TestANodeThatDrainsReportsNoFaultOfAHealthyCluster(t *testing.T) {
+	bubble(t, func(l *lab) {
+		l.sevenNodes()
+		for _, name := range []string{"n7", "n5", "n2"} { // a node without a role, a standby and a voter
+			draining := l.procs[name]
+			draining.stop()
+			l.until(time.Minute, "the release", draining.n.stopped)
+			time.Sleep(10 * time.Second)
+			s := draining.n.Status()
+			if s.State != "stopping" || s.Mend != "" || !strings.Contains(s.Waiting, "ask another node") {
+				t.Errorf("%s reports the state %q, the remedy %q and the wait %q", name, s.State, s.Mend, s.Waiting)
+			}
+			if slices.ContainsFunc(s.Members, func(m MemberStatus) bool { return m.State == "failed" }) {
+				t.Errorf("%s reports a failed member: %+v", name, s.Members)
+			}
+			close(draining.drained)
+			draining.gone(time.Second)
+		}
 	})
 }
 

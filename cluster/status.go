@@ -20,7 +20,7 @@ type Status struct {
 	Name        string `json:"name"`
 	ClusterID   string `json:"cluster_id,omitempty"`
 	Size        int    `json:"size"`
-	State       string `json:"state"`  // ok, degraded, no_quorum, founding, restoring
+	State       string `json:"state"`  // ok, degraded, no_quorum, founding, restoring, stopping
 	Leader      string `json:"leader"` // the node's name; empty while there is none
 	Term        uint64 `json:"term"`
 	Incarnation uint64 `json:"incarnation"`
@@ -179,17 +179,19 @@ func (n *Node) notifySubscribers() {
 // Status is what this node knows of the cluster now.
 func (n *Node) Status() Status {
 	s, failed := n.status()
+	s.Founding, s.Seats = s.ClusterID, s.Voters
 	s.Members = slices.Concat(s.Members, failed)
 	slices.SortFunc(s.Members, func(a, b MemberStatus) int { return compareMembers(&a, &b) })
 	return s
 }
 
-// status is Status, but returns the failed members without a role separately.
+// status is Status without the deprecated fields, and returns the failed members without a role separately.
 func (n *Node) status() (_ Status, failed []MemberStatus) {
 	v := n.view()
 	n.mu.Lock()
 	a, m, fresh := n.mu.answer, n.mu.move, n.mu.answer != nil && time.Since(n.mu.answered) <= answerFor
 	r := n.mu.replica
+	released := n.mu.departure.stopped
 	n.mu.Unlock()
 	s := Status{Name: n.o.Name, Size: n.size(), Incarnation: v.Facts.Incarnation, ClusterID: v.Facts.ClusterID.String(), ID: v.Me,
 		Members: n.Members(), Alarms: n.alarms.texts(), Settings: n.Settings(), Backup: n.backupState.status(), Dedup: n.claimsHeld()}
@@ -203,9 +205,13 @@ func (n *Node) status() (_ Status, failed []MemberStatus) {
 	if r != nil {
 		r.status(&s)
 	}
-	if fresh {
+	switch {
+	case fresh:
 		s.fromAnswer(a)
-	} else {
+	case released: // it no longer checks in, so the lack of answers says nothing about the cluster
+		s.State, s.Waiting = "stopping", "this node is draining its streams, and no longer follows the cluster; ask another node"
+		return s, nil
+	default:
 		s.Members = n.unheard(s.Members)
 	}
 	s.State = stateOf(v, m, &s, fresh)
@@ -216,7 +222,6 @@ func (n *Node) status() (_ Status, failed []MemberStatus) {
 	if s.State == "no_quorum" && s.Mend == "" {
 		s.Mend = repairHint(v, append(n.prober.all(), peerStatus{hello: n.hello(), last: time.Now()}))
 	}
-	s.Founding, s.Seats = s.ClusterID, s.Voters
 	return s, failed
 }
 

@@ -6,7 +6,7 @@ function quorum(c) {
   const kept = c.failure_tolerance === null ? "" : c.failure_tolerance > 0 ? `, tolerates ${c.failure_tolerance} node ${c.failure_tolerance === 1 ? "failure" : "failures"}` : ", tolerates no node failure";
   switch (c.state) {
   case "no_quorum": return words("bad", `no quorum: ingestion continues, recovery is paused. ${c.mend || c.waiting || ""}`);
-  case "founding": case "restoring": return c.mend ? words("bad", c.mend) : words("work", `${c.state}: ${c.waiting || "in progress"}`);
+  case "founding": case "restoring": case "stopping": return c.mend ? words("bad", c.mend) : words("work", `${c.state}: ${c.waiting || "in progress"}`);
   case "degraded": return words("warn", `degraded${kept} (configured size ${c.size})`);
   }
   return words("good", `healthy${kept}`);

@@ -12,6 +12,7 @@ q({state: "ok"}, "good", "tolerates 1 node failure");
 q({state: "degraded", failure_tolerance: 0}, "warn", "degraded, tolerates no node failure (configured size 3)");
 q({state: "no_quorum", failure_tolerance: null, mend: "start n2"}, "bad", "recovery is paused. start n2");
 q({state: "founding", failure_tolerance: null, waiting: "for n1"}, "work", "founding: for n1");
+q({state: "stopping", failure_tolerance: null, waiting: "ask another node"}, "work", "stopping: ask another node");
 q({state: "restoring", failure_tolerance: null, waiting: "for n1", mend: "run twgd restore"}, "bad", "run twgd restore");
 
 assert.deepStrictEqual(departedLast(["left", "active", "failed", "joining"].map(state => ({state}))).map(m => m.state), ["active", "joining", "left", "failed"]);
