@@ -3,11 +3,13 @@
 package e2e
 
 import (
+	"encoding/binary"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+	"unicode/utf16"
 
 	"github.com/stream-arrow/twgd/test/harness"
 	"github.com/stream-arrow/twgd/test/servers"
@@ -26,7 +28,7 @@ var stylesheets = map[string]string{
   <xsl:template match="/other"><xsl:copy-of select="document(@file)"/></xsl:template>
   <xsl:template match="/endless"><xsl:apply-templates select="."/></xsl:template>
 </xsl:stylesheet>`,
-	"countries.xml": `<countries><c code="at">Österreich</c></countries>`,
+	"countries.xml": inUTF16(`<countries><c code="at">Österreich</c></countries>`),
 	"version2.xsl": `<xsl:stylesheet version="2.0" xmlns:xsl="http://www.w3.org/1999/XSL/Transform">
   <xsl:template match="/"><xsl:value-of select="upper-case(.)"/></xsl:template>
 </xsl:stylesheet>`,
@@ -39,6 +41,15 @@ var stylesheets = map[string]string{
 	"broken.xsl": `<xsl:stylesheet version="1.0" xmlns:xsl="http://www.w3.org/1999/XSL/Transform">
   <xsl:template match="/"><xsl:value-of select="item["/></xsl:template>
 </xsl:stylesheet>`,
+}
+
+// inUTF16 encodes a text as Windows saves it: little-endian, after a byte order mark.
+func inUTF16(text string) string {
+	var encoded []byte
+	for _, unit := range utf16.Encode([]rune("\ufeff" + text)) {
+		encoded = binary.LittleEndian.AppendUint16(encoded, unit)
+	}
+	return string(encoded)
 }
 
 // buildXSLT runs the example's script in a directory, and returns the configuration of the function.

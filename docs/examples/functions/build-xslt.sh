@@ -87,7 +87,8 @@ fi
 {
 	n=0
 	for file; do
-		printf 'static const unsigned char file%d[] = {\n#embed <%s>\n};\n' $((n++)) "$file"
+		# clang's #embed refuses a file that starts with the byte order mark of UTF-16.
+		echo "static const unsigned char file$((n++))[] = {$(od -An -v -tu1 "$file" | sed 's/[0-9]\+/&,/g')};"
 	done
 	echo "static const struct file files[] = {"
 	n=0
@@ -98,5 +99,5 @@ fi
 } >"$work/embedded.h"
 
 # shellcheck disable=SC2086 # cc has several words
-$cc $cflags -std=c23 --embed-dir=. -mexec-model=reactor -Wl,--stack-first,-z,stack-size=1048576,--strip-all -I"$libraries" -I"$work" \
+$cc $cflags -std=c23 -mexec-model=reactor -Wl,--stack-first,-z,stack-size=1048576,--strip-all -I"$libraries" -I"$work" \
 	-o "$module" "$here/xslt.c" -L"$libraries" -lexslt -lxslt -lxml2
