@@ -344,8 +344,8 @@ type answer struct {
 	MembersVersion uint64 `json:"members_version,omitempty"`
 	// Processes are sent and omitted together with Members.
 	Processes []ProcessStatus `json:"processes,omitempty"`
-	// Failed has the members without a role that are out of contact, and is also sent together with Members. They are
-	// only shown. Nodes call everyone in Members, and would wait for these in vain.
+	// Failed has the members without a role that have failed or are draining, and is also sent together with Members.
+	// They are only shown. Nodes call everyone in Members, and would wait for these in vain.
 	Failed []MemberStatus `json:"failed,omitempty"`
 
 	Notices *noticeAnswer `json:"notices,omitempty"`

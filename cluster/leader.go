@@ -245,7 +245,8 @@ func (l *leader) look(st quorum.State) (membership.View, membership.Step) {
 	l.mu.view = l.mu.watch.View(l.now(), in)
 	l.mu.view.OwesSeal = owesSeal
 	l.forgetSilent(in.Servers)
-	l.mu.summary = summarize(l.mu.view, l.mu.heard, failedWorkers(l.mu.view, in.Rows), l.processes(in.Rows), l.mu.summary)
+	processes := l.processes(in.Rows)
+	l.mu.summary = summarize(l.mu.view, l.mu.heard, absentWorkers(l.mu.view, in.Rows, processes), processes, l.mu.summary)
 	return l.mu.view, membership.NextVoterChange(l.mu.view)
 }
 

@@ -228,7 +228,7 @@ func (l *leader) noteCheckIn(c checkIn) (changed bool) {
 	before, known := l.mu.heard[c.ID]
 	now := lastCheckIn{c.Mode, c.Level, c.Intent, c.Nonce, c.Addr, c.LastIndex, c.LastTerm, l.now()}
 	l.mu.heard[c.ID] = now
-	l.sight(presence{ID: c.ID, Instance: c.Instance, Nonce: c.Nonce, Digest: c.Digest})
+	l.sight(sighting{presence: presence{ID: c.ID, Instance: c.Instance, Nonce: c.Nonce, Digest: c.Digest}})
 	delete(l.mu.outdated, c.Name)
 	c.Recovery = c.Mode == modeRecovery
 	l.mu.watch.CheckIn(l.now(), c.CheckIn, l.q.State().LastIndex)

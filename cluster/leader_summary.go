@@ -52,9 +52,9 @@ func summarize(v membership.View, heard map[string]lastCheckIn, failed []MemberS
 	return s
 }
 
-// failedWorkers lists the members that a view omits because they have no role and are out of contact. It leaves out
-// those that have announced their stop, and those whose name another disk has taken.
-func failedWorkers(v membership.View, rows members.Rows) (failed []MemberStatus) {
+// absentWorkers lists the members that a view omits because they have no role and no longer check in. They have failed,
+// or are draining their streams. It leaves out those that have stopped, and those whose name another disk has taken.
+func absentWorkers(v membership.View, rows members.Rows, processes []ProcessStatus) (absent []MemberStatus) {
 	if v.Unheard {
 		return nil
 	}
@@ -68,17 +68,20 @@ func failedWorkers(v membership.View, rows members.Rows) (failed []MemberStatus)
 		delete(newest, v.Nodes[i].Name)
 	}
 	for _, m := range newest {
-		if rows.Marks[m.ID].Intent != members.Stays {
-			continue
-		}
 		status := MemberStatus{ID: m.Name, ServerID: m.ID, State: "failed", Roles: []string{}, Address: m.Addr}
+		if rows.Marks[m.ID].Intent != members.Stays {
+			if !drains(processes, m.Name) {
+				continue
+			}
+			status.State = "terminating"
+		}
 		if m.Ordinal >= 0 {
 			status.Ordinal = &m.Ordinal
 		}
-		failed = append(failed, status)
+		absent = append(absent, status)
 	}
-	slices.SortFunc(failed, func(a, b MemberStatus) int { return compareMembers(&a, &b) })
-	return failed
+	slices.SortFunc(absent, func(a, b MemberStatus) int { return compareMembers(&a, &b) })
+	return absent
 }
 
 func sameMember(a, b MemberStatus) bool {

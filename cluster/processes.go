@@ -32,6 +32,9 @@ type ProcessStatus struct {
 	Nonce    uint64       `json:"nonce,omitempty"`
 	State    ProcessState `json:"state"`
 	Digest   string       `json:"digest,omitempty"` // from its Options.Digest; empty if unknown
+
+	// Draining is set if the process runs although it was released. It only finishes the work of its streams.
+	Draining bool `json:"draining,omitempty"`
 }
 
 // presence is the body of methodPresence.
@@ -46,7 +49,8 @@ type presence struct {
 // sighting is the latest check-in or presence of a server.
 type sighting struct {
 	presence
-	at time.Duration // by the leader's clock
+	at       time.Duration // by the leader's clock
+	released bool          // it was a presence, which a node sends only after its release
 }
 
 // exitWithin bounds how long an exit waits for the leader to note it.
@@ -85,7 +89,7 @@ func (n *Node) handlePresence(_ context.Context, peer rpc.Peer, p presence) (non
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.sight(p)
+	l.sight(sighting{presence: p, released: true})
 	if p.Exited {
 		wake(l.wake)
 	}
@@ -93,9 +97,10 @@ func (n *Node) handlePresence(_ context.Context, peer rpc.Peer, p presence) (non
 }
 
 // sight notes a message of a process. An exit is final. The caller holds mu.
-func (l *leader) sight(p presence) {
-	if before := l.mu.sighted[p.ID]; !before.Exited || before.Nonce != p.Nonce {
-		l.mu.sighted[p.ID] = sighting{p, l.now()}
+func (l *leader) sight(s sighting) {
+	if before := l.mu.sighted[s.ID]; !before.Exited || before.Nonce != s.Nonce {
+		s.at = l.now()
+		l.mu.sighted[s.ID] = s
 	}
 }
 
@@ -118,6 +123,7 @@ func (l *leader) processes(rows members.Rows) (list []ProcessStatus) {
 			p.State = ProcessExited
 		case contact[id] || now-s.at <= membership.ContactFor:
 			p.State = ProcessRunning
+			p.Draining = s.released
 		}
 		list = append(list, p)
 	}
@@ -130,4 +136,9 @@ func (l *leader) processes(rows members.Rows) (list []ProcessStatus) {
 		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Instance, b.Instance), cmp.Compare(a.Nonce, b.Nonce), cmp.Compare(a.State, b.State))
 	})
 	return list
+}
+
+// drains reports whether a process of the named node is draining its streams.
+func drains(processes []ProcessStatus, node string) bool {
+	return slices.ContainsFunc(processes, func(p ProcessStatus) bool { return p.Node == node && p.Draining })
 }

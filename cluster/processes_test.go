@@ -105,6 +105,28 @@ func TestANodeThatDrainsReportsNoFaultOfAHealthyCluster(t *testing.T) {
 	})
 }
 
+func TestANodeIsShownAsTerminatingUntilItsStreamsHaveDrained(t *testing.T) {
+	bubble(t, func(l *lab) {
+		l.sevenNodes()
+		observer := l.procs["n1"]
+		for _, node := range []struct{ name, afterwards string }{{"n7", ""}, {"n6", ""}, {"n2", "left"}} { // the nodes without a role, and a voter
+			draining := l.procs[node.name]
+			draining.stop()
+			l.until(time.Minute, "the release", draining.n.stopped)
+			time.Sleep(10 * time.Second)
+			if state := observer.shownAs(node.name); state != "terminating" {
+				t.Errorf("while its streams drain, %s is %q", node.name, state)
+			}
+			if slices.ContainsFunc(observer.n.Ask(l.ctx, "any"), func(r Reply) bool { return r.Node == node.name }) {
+				t.Errorf("%s is still asked, so commands would wait for it", node.name)
+			}
+			close(draining.drained)
+			draining.gone(time.Second)
+			l.until(2*time.Second, "the exit is shown", func() bool { return observer.shownAs(node.name) == node.afterwards })
+		}
+	})
+}
+
 // sevenNodes runs a cluster in which n6 and n7 have no role.
 func (l *lab) sevenNodes() {
 	l.threeAndStandbys()

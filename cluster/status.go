@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"encoding/hex"
 	"fmt"
 	"slices"
@@ -178,15 +179,29 @@ func (n *Node) notifySubscribers() {
 
 // Status is what this node knows of the cluster now.
 func (n *Node) Status() Status {
-	s, failed := n.status()
+	s, last := n.status()
 	s.Founding, s.Seats = s.ClusterID, s.Voters
-	s.Members = slices.Concat(s.Members, failed)
-	slices.SortFunc(s.Members, func(a, b MemberStatus) int { return compareMembers(&a, &b) })
+	s.Members = shownMembers(s.Members, cmp.Or(last, new(answer)))
 	return s
 }
 
-// status is Status without the deprecated fields, and returns the failed members without a role separately.
-func (n *Node) status() (_ Status, failed []MemberStatus) {
+// shownMembers adds the members of an answer that nodes show but do not call. The leader lists a released node as left,
+// so that nobody waits for it. Such a node is shown as terminating until its streams have drained.
+func shownMembers(called []MemberStatus, a *answer) []MemberStatus {
+	all := slices.Concat(called, a.Failed)
+	for i := range all {
+		m := &all[i]
+		if m.State == "left" && drains(a.Processes, m.ID) {
+			m.State = "terminating"
+		}
+	}
+	slices.SortFunc(all, func(a, b MemberStatus) int { return compareMembers(&a, &b) })
+	return all
+}
+
+// status is Status without the deprecated fields, and with only the members that nodes call. It also returns the leader's
+// last answer, which is nil if there is none or if this node no longer follows the cluster.
+func (n *Node) status() (Status, *answer) {
 	v := n.view()
 	n.mu.Lock()
 	a, m, fresh := n.mu.answer, n.mu.move, n.mu.answer != nil && time.Since(n.mu.answered) <= answerFor
@@ -200,7 +215,6 @@ func (n *Node) status() (_ Status, failed []MemberStatus) {
 	}
 	if a != nil {
 		s.FeatureLevel = new(settings.LevelOf(a.Settings))
-		failed = a.Failed
 	}
 	if r != nil {
 		r.status(&s)
@@ -222,7 +236,7 @@ func (n *Node) status() (_ Status, failed []MemberStatus) {
 	if s.State == "no_quorum" && s.Mend == "" {
 		s.Mend = repairHint(v, append(n.prober.all(), peerStatus{hello: n.hello(), last: time.Now()}))
 	}
-	return s, failed
+	return s, a
 }
 
 func (r *replica) status(s *Status) {

@@ -33,8 +33,9 @@ type peers struct {
 	perNode bool
 	sink    sinks.Sink // replaces the table if it is set
 
-	mu     sync.Mutex
-	states map[string]liveness.State
+	mu       sync.Mutex
+	states   map[string]liveness.State
+	draining string // the node that is reported as draining
 }
 
 func onPeers(t *testing.T, f func(*peers)) {
@@ -63,7 +64,7 @@ func (c *peers) report() {
 		var all []liveness.Process
 		c.mu.Lock()
 		for node, state := range c.states {
-			all = append(all, liveness.Process{Node: node, Instance: "1", State: state})
+			all = append(all, liveness.Process{Node: node, Instance: "1", State: state, Draining: node == c.draining})
 		}
 		c.mu.Unlock()
 		c.view.Update(time.Now(), all)
@@ -230,6 +231,22 @@ func TestStatusCountsTheBacklogOfAnUnreachableNode(t *testing.T) {
 		check("bills adopted=true, orders adopted=false; behind 10", "writing the backlog of bills/", 10)
 		c.pass(time.Minute)
 		check("bills adopted=true, orders adopted=false; behind 0", "running", 0)
+	})
+}
+
+func TestStatusAdvisesNoRestartOfANodeThatDrains(t *testing.T) {
+	onPeers(t, func(c *peers) {
+		a, _ := c.reader("a")
+		c.store()
+		c.mu.Lock()
+		c.draining = "dead"
+		c.mu.Unlock()
+		c.pass(time.Second)
+		st := c.overview("a", a)
+		want := pipeline.Verdict{Level: "warn", Text: "node dead is stopping, so 1 partition is not read; other nodes take over afterwards"}
+		if st.Verdict != want || st.Sinks[0].Behind != 10 {
+			c.Errorf("the verdict is %+v with a backlog of %v, want %+v with 10", st.Verdict, st.Sinks[0].Behind, want)
+		}
 	})
 }
 

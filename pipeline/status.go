@@ -73,6 +73,7 @@ type Status struct {
 
 	flushAge time.Duration // raw.flush.age
 	absent   []string      // the owners of unread partitions that have not answered, sorted
+	draining []string      // the owners of unread partitions that are stopping and therefore not asked, sorted
 
 	Held     string `json:"-"` // why the whole source is not read
 	fills    bool   // this node reads no source and only recovers

@@ -233,9 +233,18 @@ func (st *Status) ofUnread() Verdict {
 			first = u
 		}
 	}
+	var causes []string
+	next := "other nodes take over afterwards"
 	if len(st.absent) > 0 {
-		text := describeAbsent(st.absent) + ", so " + plural.Phrase(len(st.Unread), "partition is", "partitions are") + " not read"
-		return Verdict{warn, lasting(text, first.For) + "; restart the failed nodes, or wait until other nodes take over"}
+		causes = append(causes, describeNodes(st.absent, "unreachable"))
+		next = "restart the failed nodes, or wait until other nodes take over"
+	}
+	if len(st.draining) > 0 {
+		causes = append(causes, describeNodes(st.draining, "stopping"))
+	}
+	if len(causes) > 0 {
+		text := strings.Join(causes, " and ") + ", so " + plural.Phrase(len(st.Unread), "partition is", "partitions are") + " not read"
+		return Verdict{warn, lasting(text, first.For) + "; " + next}
 	}
 	text := fmt.Sprintf("%s/%d is not assigned to a reachable node", first.Topic, first.Number)
 	if n := len(st.Unread); n > 1 {
@@ -244,16 +253,16 @@ func (st *Status) ofUnread() Verdict {
 	return Verdict{warn, lasting(text, first.For)}
 }
 
-// describeAbsent names unreachable nodes, or the first few of them.
-func describeAbsent(nodes []string) string {
+// describeNodes says that nodes have a state, and names the first few of them.
+func describeNodes(nodes []string, state string) string {
 	const most = 3
 	switch {
 	case len(nodes) == 1:
-		return "node " + nodes[0] + " is unreachable"
+		return "node " + nodes[0] + " is " + state
 	case len(nodes) <= most:
-		return "nodes " + strings.Join(nodes, ", ") + " are unreachable"
+		return "nodes " + strings.Join(nodes, ", ") + " are " + state
 	}
-	return fmt.Sprintf("nodes %s and %d more are unreachable", strings.Join(nodes[:most], ", "), len(nodes)-most)
+	return fmt.Sprintf("nodes %s and %d more are %s", strings.Join(nodes[:most], ", "), len(nodes)-most, state)
 }
 
 // pending says where the records are that a sink lacks.

@@ -134,7 +134,11 @@ func (st *Status) Account(ctx context.Context, s *Stream, all []NodeStatus, sile
 	})
 	st.addOrphans(orphans)
 	for _, orphan := range orphans {
-		if orphan.Node != "" && !answered(orphan.Node) {
+		switch {
+		case orphan.Node == "" || answered(orphan.Node):
+		case s.opt.Peers.Draining(orphan.Node):
+			st.draining = union(st.draining, []string{orphan.Node})
+		default:
 			st.absent = union(st.absent, []string{orphan.Node})
 		}
 	}

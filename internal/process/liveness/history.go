@@ -36,6 +36,7 @@ type record struct {
 	silent   time.Time // since when reports have called it failed without a break
 	failed   time.Time // when a report last called it failed
 	mistakes int       // verdicts of failure after which the same process was alive
+	draining bool      // as of the last report that listed it
 }
 
 // update reports whether a verdict has changed.
@@ -104,6 +105,7 @@ func byNode(report []Process) map[string]map[string]Process {
 
 func (r *record) observe(now time.Time, p Process) {
 	r.listed = now
+	r.draining = p.Draining
 	if restarted := p.Nonce != 0 && p.Nonce != r.nonce; restarted {
 		r.nonce, r.mistakes = p.Nonce, 0
 	} else if p.State == Alive && r.verdict.State == Failed {
@@ -168,6 +170,19 @@ func (h *history) forgotten(now time.Time, node string) bool {
 		}
 	}
 	return true
+}
+
+// draining reports whether the current report lists a process of a node as draining.
+func (h *history) draining(now time.Time, node string) bool {
+	if now.Sub(h.reported) > currentFor {
+		return false
+	}
+	for _, r := range h.nodes[node] {
+		if r.draining && r.listed.Equal(h.reported) {
+			return true
+		}
+	}
+	return false
 }
 
 // failed returns the start of each current failure, by client id.

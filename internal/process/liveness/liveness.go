@@ -41,6 +41,7 @@ type Process struct {
 	Instance string // empty if the leader does not know it
 	Nonce    uint64 // differs after each restart; 0 if the leader does not know it
 	State    State
+	Draining bool // it is Alive, and exits once its streams have stopped
 }
 
 // currentFor is how long a report counts. The leader sends one every second.
@@ -83,6 +84,16 @@ func (v *View) Forgotten(node string) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.history.forgotten(time.Now(), node)
+}
+
+// Draining reports whether a process of a node is draining its streams. Such a node runs, but is no longer asked for its status.
+func (v *View) Draining(node string) bool {
+	if v == nil {
+		return false
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.history.draining(time.Now(), node)
 }
 
 // Changed returns a channel that is closed when the next report changes a verdict. Call it before

@@ -166,3 +166,26 @@ func TestANodeIsForgottenOnlyAfterUnbrokenReportsWithoutIt(t *testing.T) {
 		expect("just after the quorum has returned", false)
 	})
 }
+
+func TestANodeDrainsOnlyWhileCurrentReportsSaySo(t *testing.T) {
+	draining := n1(Alive)
+	draining.Draining = true
+	for name, end := range map[string]func(*View){
+		"it exits":          func(v *View) { report(v, 1, n1(Left)) },
+		"it is killed":      func(v *View) { report(v, 1, n1(Failed)) },
+		"it restarts":       func(v *View) { report(v, 1, Process{Node: "n1", Instance: "b", Nonce: 2, State: Alive}) },
+		"the reports cease": func(*View) { time.Sleep(currentFor + time.Second) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var v View
+			report(&v, 1, draining)
+			if !v.Draining("n1") || v.Draining("n2") {
+				t.Errorf("n1 drains: %v, n2 drains: %v", v.Draining("n1"), v.Draining("n2"))
+			}
+			end(&v)
+			if v.Draining("n1") {
+				t.Errorf("n1 still drains after %s", name)
+			}
+		})
+	}
+}

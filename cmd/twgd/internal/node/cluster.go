@@ -169,7 +169,7 @@ var processStates = map[cluster.ProcessState]liveness.State{
 func (p *clusterNode) observe(list []cluster.ProcessStatus) {
 	report := make([]liveness.Process, len(list))
 	for i, x := range list {
-		report[i] = liveness.Process{Node: x.Node, Instance: x.Instance, Nonce: x.Nonce, State: processStates[x.State]}
+		report[i] = liveness.Process{Node: x.Node, Instance: x.Instance, Nonce: x.Nonce, State: processStates[x.State], Draining: x.Draining}
 	}
 	p.peers.Update(time.Now(), report)
 }
