@@ -55,7 +55,7 @@ func (r *statusReport) partitions(s *pipeline.Status, severalNodes bool) error {
 func (r *statusReport) partitionProblem(p pipeline.PartitionStatus) string {
 	switch {
 	case p.Adopted:
-		return "no source reads it, as after its topic was deleted; this node keeps its records in raw"
+		return "no source reads it, as after its node has stopped or its topic was deleted; its records stay in raw"
 	case p.Held != "" && !r.has(p.Held):
 		return "held: " + p.Held
 	}

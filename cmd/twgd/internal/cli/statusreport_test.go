@@ -83,6 +83,17 @@ func TestStatusListsTheExceptionsAmongHealthyParts(t *testing.T) {
 		"\n  t": 1, "\n  t2/1 ": 1, "lake.t": 1, "lake.t3  damaged": 1, "raw is behind": 1})
 }
 
+func TestStatusAdvisesAnApplyOnlyWhileNoneIsRunning(t *testing.T) {
+	st := healthyFleet(t, 1)
+	s := &st.Streams[0]
+	s.Pending = []string{"sink lake: from was added; old rows keep their values until you run `twgd apply`"}
+	wantCounts(t, statusText(t, statusReport{}, st), map[string]int{s.Pending[0]: 1})
+	s.Apply = "an apply is starting"
+	wantCounts(t, statusText(t, statusReport{}, st), map[string]int{"twgd apply": 0})
+	s.ApplyStalled = true
+	wantCounts(t, statusText(t, statusReport{}, st), map[string]int{s.Pending[0]: 1})
+}
+
 func TestStatusPrintsEachCauseOfAnOutageOnce(t *testing.T) {
 	for _, summary := range []string{"", "the catalog is failing; check its health"} {
 		st := healthyFleet(t, 2)
