@@ -131,7 +131,7 @@ func (s *Intake) Budget(bytes int64) {
 
 // ErrUnfinished means that some records were not stored in raw before the shutdown ended. They are
 // read again, because their position was not committed.
-var ErrUnfinished = errors.New("shutdown timed out before all records were stored; the rest will be reread")
+var ErrUnfinished = errors.New("shutdown timed out before all records were stored; the rest will be reread, or must be sent again if it was pushed to this node")
 
 // Run moves records until ctx ends. Then it stores open segments, commits positions and drains the
 // lanes, all within the grace period. If a sink or store ignores the end of its context, Run
