@@ -200,6 +200,14 @@ func TestOnlyAnApplyThatContinuesCountsAsApplying(t *testing.T) {
 	})
 }
 
+func TestAChangeIsShownBeforeTheFirstPollOfARestartedStream(t *testing.T) {
+	store := newStore()
+	update(t, store, func(s *State) { s.Holder = &Holder{ID: "x", What: "twgd apply", Since: time.Now()} })
+	if got := join(t, store, new(host)).Progress(); !strings.Contains(got.Text, "twgd apply") || got.Stalled {
+		t.Errorf("the progress is %+v", got)
+	}
+}
+
 func TestARebuildIsShownWhileItsProcessLives(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := newStore()

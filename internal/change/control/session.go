@@ -86,6 +86,9 @@ func Join(ctx context.Context, opt Options) (_ *Session, err error) {
 		return nil, err
 	}
 	s.opened = s.state.Number
+	if s.state.Holder != nil { // a change restarts the stream, whose status is read before the first poll
+		s.progress.Store(new(heldBy(s.state.Holder)))
+	}
 	for sink, revision := range opt.Revisions {
 		switch standing := s.state.Sinks[sink].StandingOf(revision, opt.Node, opt.Shared && opt.Clustered); {
 		case standing == Current:
@@ -127,6 +130,11 @@ type Progress struct {
 	Applying bool
 	// Stalled means that a confirmed apply is not expected to do so, or that a rewrite was left unfinished.
 	Stalled bool
+}
+
+// heldBy describes a stream of whose change only the holder is known.
+func heldBy(h *Holder) Progress {
+	return Progress{Text: fmt.Sprintf("a command is changing the stream (%v)", h)}
 }
 
 // Progress returns the result of the last poll.
@@ -283,7 +291,7 @@ func (f *follower) tend(ctx context.Context, state State) (Progress, error) {
 	case q == nil && vacant:
 		return f.describeUnfinished(ctx)
 	case q == nil:
-		return Progress{Text: fmt.Sprintf("a command is changing the stream (%v)", state.Holder)}, nil
+		return heldBy(state.Holder), nil
 	case !vacant:
 		return Progress{Text: fmt.Sprintf("an apply is running (%v): %s", state.Holder, last), Applying: true}, nil
 	case q.Stopped:

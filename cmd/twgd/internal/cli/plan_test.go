@@ -128,6 +128,17 @@ func TestApplyReloadsARunningNode_Slow(t *testing.T) {
 	}
 }
 
+func TestAFinishedApplyLeavesNoEventThatAdvisesAnApply_Slow(t *testing.T) {
+	t.Parallel()
+	e := newEdited(t, "name: lake,", "name: lake, from: masked,")
+	e.replace(" from: masked,", "")
+	e.apply("", "reload one")
+	status := e.wants(exit.Done, []string{"configuration changed"}, "status", "--all", "-c", e.file)
+	if strings.Contains(status, "until you run") {
+		t.Errorf("after the apply, the status is\n%s", status)
+	}
+}
+
 func TestStatusNamesARebuildThatHasFailed_Slow(t *testing.T) {
 	t.Parallel()
 	e := newEdited(t)

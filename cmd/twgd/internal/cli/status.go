@@ -202,7 +202,7 @@ func writeRemarks(to io.Writer, s *pipeline.Status) {
 	for _, line := range s.SourceWarnings {
 		fmt.Fprintln(to, "  source:", termtext.Line(line))
 	}
-	if s.Apply == "" || s.ApplyStalled { // these lines advise an apply, which is no remedy while a command is running
+	if !node.IsBeingChanged(s) { // these lines advise an apply, which is no remedy while a command is running
 		for _, line := range s.Pending {
 			fmt.Fprintln(to, "  pending:", termtext.Line(line))
 		}

@@ -18,23 +18,30 @@ const reloadTimeout = 30 * time.Second
 func (r *ReloadResult) verify(ctx context.Context, streams []*pipeline.Stream, configs []pipeline.Config, stopped map[string]bool) {
 	starting, cancel := context.WithTimeout(ctx, reloadTimeout)
 	defer cancel()
-	var started []*pipeline.Config
+	var started []int
 	for i, s := range streams {
 		if err := s.AwaitStart(starting); err != nil {
 			r.fail(&configs[i], err)
 			continue
 		}
-		started = append(started, &configs[i])
+		started = append(started, i)
 		if stopped[s.Name()] {
 			r.Restarted = append(r.Restarted, s.Name())
 		}
 	}
 	checking, cancel := context.WithTimeout(ctx, reloadTimeout)
 	defer cancel()
-	for _, c := range started {
-		r.Warnings = append(r.Warnings, c.Warnings(checking)...)
+	for _, i := range started {
+		warnings := configs[i].Warnings(checking)
+		r.Warnings = append(r.Warnings, warnings...)
+		if len(warnings) > 0 && IsBeingChanged(new(streams[i].Status())) {
+			r.passing = append(r.passing, warnings...)
+		}
 	}
 }
+
+// IsBeingChanged reports whether an apply or another command is changing a stream, and is expected to finish.
+func IsBeingChanged(s *pipeline.Status) bool { return s.Apply != "" && !s.ApplyStalled }
 
 func (r *ReloadResult) fail(c *pipeline.Config, err error) {
 	r.Failed = append(r.Failed, FailedStart{c.Name, err.Error()})
