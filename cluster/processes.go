@@ -33,7 +33,7 @@ type ProcessStatus struct {
 	State    ProcessState `json:"state"`
 	Digest   string       `json:"digest,omitempty"` // from its Options.Digest; empty if unknown
 
-	// Draining is set if the process runs although it was released. It only finishes the work of its streams.
+	// Draining is set if the process runs, and has announced its stop. It only finishes the work of its streams.
 	Draining bool `json:"draining,omitempty"`
 }
 
@@ -123,7 +123,8 @@ func (l *leader) processes(rows members.Rows) (list []ProcessStatus) {
 			p.State = ProcessExited
 		case contact[id] || now-s.at <= membership.ContactFor:
 			p.State = ProcessRunning
-			p.Draining = s.released
+			mark := rows.Marks[id] // a node that has left the cluster no longer has one
+			p.Draining = s.released || mark.Intent != members.Stays && mark.Nonce == s.Nonce
 		}
 		list = append(list, p)
 	}

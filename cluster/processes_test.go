@@ -91,6 +91,9 @@ func TestANodeThatDrainsReportsNoFaultOfAHealthyCluster(t *testing.T) {
 			draining := l.procs[name]
 			draining.stop()
 			l.until(time.Minute, "the release", draining.n.stopped)
+			if state := draining.n.Status().State; state != "stopping" {
+				t.Errorf("just after its release, %s reports the state %q", name, state)
+			}
 			time.Sleep(10 * time.Second)
 			s := draining.n.Status()
 			if s.State != "stopping" || s.Mend != "" || !strings.Contains(s.Waiting, "ask another node") {

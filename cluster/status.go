@@ -229,6 +229,9 @@ func (n *Node) status() (Status, *answer) {
 		s.Members = n.unheard(s.Members)
 	}
 	s.State = stateOf(v, m, &s, fresh)
+	if released {
+		s.State = "stopping"
+	}
 	if m.Kind != membership.Serve && (m.Kind != membership.Park || !v.Recovery) {
 		s.Waiting = m.Text
 	}

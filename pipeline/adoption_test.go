@@ -234,19 +234,25 @@ func TestStatusCountsTheBacklogOfAnUnreachableNode(t *testing.T) {
 	})
 }
 
-func TestStatusAdvisesNoRestartOfANodeThatDrains(t *testing.T) {
+func TestStatusAdvisesNoRestartOfANodeThatStops(t *testing.T) {
 	onPeers(t, func(c *peers) {
+		c.perNode = false // so that the partition is not adopted at once
 		a, _ := c.reader("a")
 		c.store()
-		c.mu.Lock()
-		c.draining = "dead"
-		c.mu.Unlock()
-		c.pass(time.Second)
-		st := c.overview("a", a)
-		want := pipeline.Verdict{Level: "warn", Text: "node dead is stopping, so 1 partition is not read; other nodes take over afterwards"}
-		if st.Verdict != want || st.Sinks[0].Behind != 10 {
-			c.Errorf("the verdict is %+v with a backlog of %v, want %+v with 10", st.Verdict, st.Sinks[0].Behind, want)
+		check := func(state liveness.State, draining, want string) {
+			c.Helper()
+			c.mu.Lock()
+			c.states["dead"], c.draining = state, draining
+			c.mu.Unlock()
+			c.pass(time.Second)
+			st := c.overview("a", a)
+			text := st.Verdict.Text
+			if !strings.HasPrefix(text, want) || !strings.HasSuffix(text, "; wait until other nodes take over") || st.Sinks[0].Behind != 10 {
+				c.Errorf("the verdict is %q with a backlog of %v, want %q with 10", text, st.Sinks[0].Behind, want)
+			}
 		}
+		check(liveness.Alive, "dead", "node dead is stopping, so 1 partition is not read")
+		check(liveness.Left, "", "node dead is stopped, so 1 partition is not read")
 	})
 }
 

@@ -72,8 +72,7 @@ type Status struct {
 	Buffered int64 `json:"buffered_records,omitempty"`
 
 	flushAge time.Duration // raw.flush.age
-	absent   []string      // the owners of unread partitions that have not answered, sorted
-	draining []string      // the owners of unread partitions that are stopping and therefore not asked, sorted
+	absent   absentOwners  // of the unread partitions
 
 	Held     string `json:"-"` // why the whole source is not read
 	fills    bool   // this node reads no source and only recovers

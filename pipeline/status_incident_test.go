@@ -95,7 +95,7 @@ func TestRecordsThatWaitForTheFlushAreNoWarning(t *testing.T) {
 
 func TestVerdictNamesTheFailedNodesOfUnreadPartitions(t *testing.T) {
 	for absent, want := range map[string]string{"b": "node b is", "b c": "nodes b, c are", "b c d e f": "nodes b, c, d and 2 more are"} {
-		st := Status{State: "running", absent: strings.Fields(absent), Unread: []UnreadPartition{{For: new(20.0)}, {Number: 1}}}
+		st := Status{State: "running", absent: absentOwners{unreachable: strings.Fields(absent)}, Unread: []UnreadPartition{{For: new(20.0)}, {Number: 1}}}
 		want += " unreachable, so 2 partitions are not read (for 20s); restart the failed nodes, or wait until other nodes take over"
 		if got := st.verdict(); got != (Verdict{warn, want}) {
 			t.Errorf("got %v, want %s", got, want)

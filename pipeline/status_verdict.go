@@ -233,24 +233,45 @@ func (st *Status) ofUnread() Verdict {
 			first = u
 		}
 	}
-	var causes []string
-	next := "other nodes take over afterwards"
-	if len(st.absent) > 0 {
-		causes = append(causes, describeNodes(st.absent, "unreachable"))
-		next = "restart the failed nodes, or wait until other nodes take over"
-	}
-	if len(st.draining) > 0 {
-		causes = append(causes, describeNodes(st.draining, "stopping"))
-	}
-	if len(causes) > 0 {
-		text := strings.Join(causes, " and ") + ", so " + plural.Phrase(len(st.Unread), "partition is", "partitions are") + " not read"
-		return Verdict{warn, lasting(text, first.For) + "; " + next}
+	if cause := st.absent.describe(); cause != "" {
+		text := cause + ", so " + plural.Phrase(len(st.Unread), "partition is", "partitions are") + " not read"
+		return Verdict{warn, lasting(text, first.For) + "; " + st.absent.advice()}
 	}
 	text := fmt.Sprintf("%s/%d is not assigned to a reachable node", first.Topic, first.Number)
 	if n := len(st.Unread); n > 1 {
 		text = fmt.Sprintf("%d partitions are not assigned to a reachable node, including %s/%d", n, first.Topic, first.Number)
 	}
 	return Verdict{warn, lasting(text, first.For)}
+}
+
+// absentOwners has the sorted names of the nodes that own partitions and do not read them, by the cause.
+type absentOwners struct {
+	unreachable []string // they have not answered, and have announced no stop
+	stopping    []string
+	stopped     []string
+}
+
+// describe names the nodes with their causes, or returns "" if there are none.
+func (a absentOwners) describe() string {
+	var causes []string
+	add := func(nodes []string, state string) {
+		if len(nodes) > 0 {
+			causes = append(causes, describeNodes(nodes, state))
+		}
+	}
+	add(a.unreachable, "unreachable")
+	add(a.stopping, "stopping")
+	add(a.stopped, "stopped")
+	return strings.Join(causes, " and ")
+}
+
+// advice asks for a restart only if a node may have failed.
+func (a absentOwners) advice() string {
+	const wait = "wait until other nodes take over"
+	if len(a.unreachable) > 0 {
+		return "restart the failed nodes, or " + wait
+	}
+	return wait
 }
 
 // describeNodes says that nodes have a state, and names the first few of them.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/change/permit"
+	"github.com/stream-arrow/twgd/internal/process/liveness"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/internal/adoption"
 	"github.com/stream-arrow/twgd/sinks"
@@ -134,12 +135,15 @@ func (st *Status) Account(ctx context.Context, s *Stream, all []NodeStatus, sile
 	})
 	st.addOrphans(orphans)
 	for _, orphan := range orphans {
+		owner := []string{orphan.Node}
 		switch {
-		case orphan.Node == "" || answered(orphan.Node):
 		case s.opt.Peers.Draining(orphan.Node):
-			st.draining = union(st.draining, []string{orphan.Node})
+			st.absent.stopping = union(st.absent.stopping, owner)
+		case orphan.Node == "" || answered(orphan.Node):
+		case s.opt.Peers.Of(orphan.Node).State == liveness.Left:
+			st.absent.stopped = union(st.absent.stopped, owner)
 		default:
-			st.absent = union(st.absent, []string{orphan.Node})
+			st.absent.unreachable = union(st.absent.unreachable, owner)
 		}
 	}
 	behind, err := o.owners.Backlog(ctx, orphans)

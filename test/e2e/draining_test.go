@@ -59,6 +59,7 @@ func TestANodeThatDrainsSlowlyIsReportedAsStopping_Long(t *testing.T) {
 	release := suite.HoldRebalance(t, b.topic)
 	slow.Terminate()
 
+	prints(slow, "members", "no longer follows the cluster")
 	status := prints(b.node, "status", "node slow is stopping, so 1 partition is not read")
 	if strings.Contains(status, "unreachable") || strings.Contains(status, "restart") {
 		t.Errorf("the status takes the node for a failed one:\n%s", status)
@@ -66,7 +67,7 @@ func TestANodeThatDrainsSlowlyIsReportedAsStopping_Long(t *testing.T) {
 	if _, members := b.node.Ask("members"); !regexp.MustCompile(`slow +terminating`).MatchString(members) {
 		t.Errorf("the node is not listed as terminating:\n%s", members)
 	}
-	prints(slow, "members", "cluster group: stopping")
+	prints(slow, "members", "cluster group: stopping, size 3\n")
 
 	release()
 	proxy.Clear()
@@ -76,4 +77,26 @@ func TestANodeThatDrainsSlowlyIsReportedAsStopping_Long(t *testing.T) {
 	prints(b.node, "members", "slow +left")
 	prints(b.node, "status", "caught up|keeping up")
 	harness.SameRecords(t, "raw", suite.RawByFastavro(t, b.raw, "s"), b.Acked())
+}
+
+// The cluster asks a node for a few seconds after its last check-in, although a quick stop ends sooner.
+func TestANodeThatHasJustStoppedIsNotReportedAsUnreachable_Long(t *testing.T) {
+	t.Parallel()
+	b := lay(t, 3, func(s *harness.Stream) { s.Raw.To = suite.Bucket(t, "raw") })
+	nodes := []*harness.Node{b.node, suite.Node(t, "b", b.stream), suite.Node(t, "c", b.stream)}
+	harness.Gather(t, nodes)
+	for _, n := range nodes {
+		n.Start()
+	}
+	for _, n := range nodes {
+		n.WaitUntil("one partition", patience, func(s harness.StreamStatus) bool { return len(s.Partitions) == 1 })
+	}
+	nodes[2].Stop()
+	harness.Await(t, "the news of the stop", patience, func() (string, bool) {
+		_, members := b.node.Ask("members")
+		return members, !regexp.MustCompile(`c +active`).MatchString(members)
+	})
+	if _, status := b.node.Ask("status"); strings.Contains(status, "c: unreachable") || strings.Contains(status, "c is unreachable") {
+		t.Errorf("the status takes the node for a failed one:\n%s", status)
+	}
 }

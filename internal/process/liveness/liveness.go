@@ -86,7 +86,7 @@ func (v *View) Forgotten(node string) bool {
 	return v.history.forgotten(time.Now(), node)
 }
 
-// Draining reports whether a process of a node is draining its streams. Such a node runs, but is no longer asked for its status.
+// Draining reports whether a process of a node is draining its streams. Such a node runs, but may no longer report its status.
 func (v *View) Draining(node string) bool {
 	if v == nil {
 		return false

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -180,11 +181,11 @@ func clusterStatus(ctx context.Context, c *admin.Client) (*cluster.Status, error
 
 // writeCluster prints the state of the cluster, and what an operator has to do.
 func writeCluster(to io.Writer, st *cluster.Status) {
-	leader := st.Leader
-	if leader == "" {
-		leader = "none"
+	fmt.Fprintf(to, "cluster %s: %s, size %d", st.Name, st.State, st.Size)
+	if st.Leader != "" || st.State != "stopping" { // a node that stops does not know whether there is a leader
+		fmt.Fprintf(to, ", leader %s, term %d", cmp.Or(st.Leader, "none"), st.Term)
 	}
-	fmt.Fprintf(to, "cluster %s: %s, size %d, leader %s, term %d\n", st.Name, st.State, st.Size, leader, st.Term)
+	fmt.Fprintln(to)
 	if st.Tolerance != nil && st.Voters != nil {
 		fmt.Fprintf(to, "  voters %d, %s\n", *st.Voters, tolerates(*st.Tolerance))
 	}

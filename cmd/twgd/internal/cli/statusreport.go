@@ -22,6 +22,7 @@ import (
 type statusReport struct {
 	all      bool // list healthy streams, partitions and tables too
 	terminal bool // the reader sees only the end of a long text
+	stopping bool // the node that was asked no longer follows its cluster
 
 	bytes.Buffer // the text so far
 }
@@ -33,15 +34,20 @@ func (r *statusReport) has(text string) bool {
 
 // write prints the report.
 func (r *statusReport) write(to io.Writer, st *node.Overview, happened []events.Event) error {
+	var c *cluster.Status // nil if the node has no cluster
+	if len(st.Cluster) > 0 {
+		if err := json.Unmarshal(st.Cluster, &c); err != nil {
+			return fmt.Errorf("reading the cluster's status: %w", err)
+		}
+	}
+	r.stopping = c != nil && c.State == "stopping"
 	streams := problemsFirst(st.Streams)
 	writeHeadline(r, streams)
 	r.nodes(st)
 	if err := r.summary(streams); err != nil {
 		return err
 	}
-	if err := r.cluster(st.Cluster); err != nil {
-		return err
-	}
+	r.cluster(c)
 	if err := r.streams(streams, len(st.Nodes) > 1); err != nil {
 		return err
 	}
@@ -75,6 +81,8 @@ func (r *statusReport) silence(n node.Summary) string {
 		return ""
 	case r.all:
 		return text + ": " + n.Error
+	case r.stopping:
+		return "not included below, because this node is stopping; ask another node"
 	}
 	return text + "; restart what has failed (--all shows the error)"
 }
@@ -101,20 +109,15 @@ func unappliedConfig(n node.Summary) string {
 }
 
 // cluster prints the state of the cluster, if the node has one.
-func (r *statusReport) cluster(status json.RawMessage) error {
-	if len(status) == 0 || string(status) == "null" {
-		return nil
-	}
-	var c cluster.Status
-	if err := json.Unmarshal(status, &c); err != nil {
-		return fmt.Errorf("reading the cluster's status: %w", err)
+func (r *statusReport) cluster(c *cluster.Status) {
+	if c == nil {
+		return
 	}
 	if r.has(c.Mend) {
 		c.Mend = ""
 	}
 	fmt.Fprintln(r)
-	writeCluster(r, &c)
-	return nil
+	writeCluster(r, c)
 }
 
 // streams prints the details of the sorted streams. Of several, the healthy ones show only their remarks, if they have any.

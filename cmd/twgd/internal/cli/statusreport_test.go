@@ -94,6 +94,13 @@ func TestStatusAdvisesAnApplyOnlyWhileNoneIsRunning(t *testing.T) {
 	wantCounts(t, statusText(t, statusReport{}, st), map[string]int{s.Pending[0]: 1})
 }
 
+func TestANodeThatStopsBlamesNeitherItsPeersNorTheLeader(t *testing.T) {
+	st := healthyFleet(t, 1)
+	st.Cluster = json.RawMessage(`{"name": "prod", "state": "stopping", "size": 3}`)
+	st.Nodes[1].Error = "use of closed network connection"
+	wantCounts(t, statusText(t, statusReport{}, st), map[string]int{"n1: not included below": 1, "cluster prod: stopping, size 3\n": 1, "restart": 0})
+}
+
 func TestStatusPrintsEachCauseOfAnOutageOnce(t *testing.T) {
 	for _, summary := range []string{"", "the catalog is failing; check its health"} {
 		st := healthyFleet(t, 2)

@@ -174,6 +174,11 @@ func (p *clusterNode) observe(list []cluster.ProcessStatus) {
 	p.peers.Update(time.Now(), report)
 }
 
+// stopsInOrder reports whether another node is draining its streams, or has exited after that.
+func (p *clusterNode) stopsInOrder(node string) bool {
+	return p != nil && (p.peers.Draining(node) || p.peers.Of(node).State == liveness.Left)
+}
+
 // recoveryShare returns the part of its time that recovery may use, as `twgd tune recovery.share`
 // sets it for all nodes.
 func (p *clusterNode) recoveryShare() float64 {

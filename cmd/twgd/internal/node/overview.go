@@ -87,6 +87,9 @@ func (n *Node) overview(ctx context.Context, query url.Values) any {
 	streams := map[string][]pipeline.NodeStatus{}
 	compared := map[string]*digests{}
 	askAll(ctx, n, askStatus, func(node string, st statusAnswer, err error) {
+		if err != nil && n.part.stopsInOrder(node) { // it is no longer asked a few seconds later
+			return
+		}
 		if err != nil {
 			out.Nodes = append(out.Nodes, Summary{ID: node, Error: err.Error(), Config: ConfigUnknown})
 			return
