@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/url"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -86,12 +85,13 @@ func (n *Node) overview(ctx context.Context, query url.Values) any {
 	var names []string
 	streams := map[string][]pipeline.NodeStatus{}
 	compared := map[string]*digests{}
+	silent := false
 	askAll(ctx, n, askStatus, func(node string, st statusAnswer, err error) {
-		if err != nil && n.part.stopsInOrder(node) { // it is no longer asked a few seconds later
-			return
-		}
 		if err != nil {
-			out.Nodes = append(out.Nodes, Summary{ID: node, Error: err.Error(), Config: ConfigUnknown})
+			silent = true
+			if !n.part.stopsInOrder(node) { // such a node has no fault, and is no longer asked a few seconds later
+				out.Nodes = append(out.Nodes, Summary{ID: node, Error: err.Error(), Config: ConfigUnknown})
+			}
 			return
 		}
 		summary := Summary{ID: node, Version: st.Version, Mode: st.Node.Mode, Uptime: st.Node.Uptime, Waiting: st.Node.Waiting,
@@ -116,7 +116,7 @@ func (n *Node) overview(ctx context.Context, query url.Values) any {
 		out.Streams = append(out.Streams, n.mergers.merge(name, streams[name], n.part == nil))
 	}
 	if n.part != nil {
-		n.account(ctx, &out, streams)
+		n.account(ctx, &out, streams, silent)
 	}
 	for i := range out.Streams {
 		st := &out.Streams[i]
@@ -139,11 +139,10 @@ func (m *mergers) merge(stream string, all []pipeline.NodeStatus, alone bool) pi
 // accountWithin limits how long an overview waits for raw stores.
 const accountWithin = 1500 * time.Millisecond
 
-// account adds to each stream the partitions for which no node has answered.
-func (n *Node) account(ctx context.Context, out *Overview, answers map[string][]pipeline.NodeStatus) {
+// account adds to each stream the partitions for which no node has answered. silent says that some node was asked in vain.
+func (n *Node) account(ctx context.Context, out *Overview, answers map[string][]pipeline.NodeStatus, silent bool) {
 	ctx, cancel := context.WithTimeout(ctx, accountWithin)
 	defer cancel()
-	silent := slices.ContainsFunc(out.Nodes, func(s Summary) bool { return s.Error != "" })
 	local := map[string]*pipeline.Stream{}
 	for _, s := range n.Streams() {
 		local[s.Name()] = s
