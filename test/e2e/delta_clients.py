@@ -36,6 +36,13 @@ def lines(location, *queries):
     return {reader: [[text(row) for row in read(location, reader, q).to_pylist()] for q in queries] for reader in ("deltalake", "duckdb")}
 
 
+def evaluate(location, reader, query):
+    """Returns the first row of a query that DuckDB runs on the reader's rows, because deltalake lacks functions such as md5."""
+    db = duck()
+    db.register("t", read(location, reader, "select * from t"))
+    return db.execute(query).fetchone()
+
+
 def records(location, reader):
     """Returns twgd's rows in a table of bytes, in the JSON form of harness.Record."""
     def text(b):

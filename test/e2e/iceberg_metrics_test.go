@@ -25,7 +25,7 @@ for name in "history", "latest":
     files, column = [task.file for task in table.scan().plan_files()], table.schema().find_column_name
     counted = {column(id) for f in files for id in [*f.value_counts, *f.null_value_counts] if not column(id).startswith("_")}
     bounds = {(column(id), bound) for f in files for id, bound in [*f.lower_bounds.items(), *f.upper_bounds.items()]}
-    found = len(table.scan(row_filter=sys.argv[1]).to_arrow()), duck().sql(f"select count(*) from lake.sales.{name} where {sys.argv[1]}").fetchone()[0]
+    found = len(table.scan(row_filter=sys.argv[1]).to_arrow()), duck().execute(f"select count(*) from lake.sales.{name} where {sys.argv[1]}").fetchone()[0]
     out.append(" | ".join(" ".join(sorted(part)) for part in (
         [key.split(".")[-1] for key in table.properties if ".column." in key], counted, {c for c, _ in bounds},
         {b.decode() for c, b in bounds if c == "city"}, map(str, found))))

@@ -74,7 +74,7 @@ func TestInferredTypesSuitDuckDBAndPandas_Long(t *testing.T) {
 import datetime, duckdb, glob, json, pandas as pd
 files = glob.glob(sys.argv[1] + "/**/*.parquet", recursive=True)
 db = duckdb.connect()
-db.execute("create table t as select columns(c -> c not like '\\_%' escape '\\') from read_parquet(?)", [files])
+db.execute("create table t as select columns(lambda c: c not like '\\_%' escape '\\') from read_parquet(?)", [files])
 row = db.execute("""select max(id), count(note), sum(qty), sum(qty * price), sum(price), max(make_date(year, 1, 1)), min(zip), count_if(paid),
     count_if(day > date '2026-01-05'), max(epoch_us("at")), max(seen) from t""").fetchone()
 frame = pd.read_parquet(files, columns=[c[0] for c in db.execute("describe t").fetchall()])

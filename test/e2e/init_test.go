@@ -38,9 +38,9 @@ func initAndLoad(t *testing.T, topic harness.Topic, to string) {
 
 const sumOrders = `
 import duckdb, json, sys
-print(json.dumps([str(v) for v in duckdb.sql("""
+print(json.dumps([str(v) for v in duckdb.execute("""
 	select any_value(typeof(id)), max(id), sum(qty * price), count(*) filter (day > date '2026-01-05'), sum(items[1].n)
-	from read_parquet(?)""", params=[sys.argv[1] + "/**/*.parquet"]).fetchone()]))
+	from read_parquet(?)""", [sys.argv[1] + "/**/*.parquet"]).fetchone()]))
 `
 
 func TestInitLeadsFromATopicToATypedLake_Long(t *testing.T) {

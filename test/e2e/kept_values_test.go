@@ -110,7 +110,7 @@ func TestDottedFieldBesideANestedPathInIceberg_Long(t *testing.T) {
 	)
 	for name, c := range map[string]struct{ first, second, columns string }{
 		"nested first": {nested, dotted, `a.b.c, -"a.b.c__2"::int`},
-		"dotted first": {dotted, nested, `a.b.c__2::int, -"a.b.c"::int`},
+		"dotted first": {dotted, nested, `round(a.b.c__2)::int, -"a.b.c"::int`}, // DuckDB 2.0 cannot cast a member that a file lacks
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newProject(t, "iceberg")

@@ -69,7 +69,13 @@ func TestReadersOpenLargeCompactedFiles_Long(t *testing.T) {
 	t.Parallel()
 	house, delta := layLargeFiles(t)
 	const rows = 2 * largeFileLoads * largeFileRows
-	delta.answers(map[string][]string{intactRows: {fmt.Sprint(rows, rows)}})
+	for _, reader := range []string{"deltalake", "duckdb"} {
+		var got [2]int
+		delta.call(&got, "evaluate", reader, intactRows)
+		if got != [2]int{rows, rows} {
+			t.Errorf("%s finds %d rows of which %d are intact, want %d", reader, got[0], got[1], rows)
+		}
+	}
 	const script = `import pyarrow.parquet as pq
 table, db = catalog().load_table("sales.orders"), duck()
 t = table.scan().to_arrow()

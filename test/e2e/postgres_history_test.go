@@ -244,10 +244,10 @@ func looksUpLargeValuesOfUncopiedRows(t *testing.T, server *servers.PostgresServ
 	b.twgd(0, "run --once --strict")
 	b.hasHistory("docs", "u1b d2 c4a c5a u5b r1b r4a u3c r3c u3d")
 	var inLake []string
-	harness.Must(t, servers.DeltaPython(t.Context(), queryDelta, nil, &inLake, lake, "concat(id, name, md5(body))"))
+	harness.Must(t, servers.DeltaPython(t.Context(), queryDelta, nil, &inLake, lake, "concat(id, name, body)"))
 	slices.Sort(inLake)
-	if want := harness.Query[string](t, b.source, "SELECT concat(id, name, md5(body)) FROM docs ORDER BY id"); !slices.Equal(inLake, want) {
-		t.Errorf("the lake has %q, want %q", inLake, want)
+	if want := harness.Query[string](t, b.source, "SELECT concat(id, name, body) FROM docs ORDER BY id"); !slices.Equal(inLake, want) {
+		t.Errorf("the lake has %.80q, want %.80q", inLake, want)
 	}
 	b.twgd(0, "audit --end-to-end --strict")
 }
