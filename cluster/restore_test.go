@@ -137,7 +137,10 @@ func TestClaimIsResumedByItsClaimantOnly(t *testing.T) {
 		}
 		other.kill()
 		p := l.run("n1", with, func(o *Options) { o.Join = nil })
-		l.until(time.Minute, "n1 resumes its founding", func() bool { return p.n.Status().Leader == "n1" })
+		l.until(time.Minute, "n1 resumes its founding", func() bool {
+			s := p.n.Status()
+			return s.Leader == "n1" && s.ClusterID != "" // Raft elects it before the id is applied
+		})
 		if _, c, _, err := l.place().Latest(l.ctx); err != nil || c.ServerID != p.n.id() || c.ClusterID.String() != p.n.Status().ClusterID || p.n.id() != id {
 			t.Errorf("claim %+v %v, the node is %s of %s", c, err, p.n.id(), p.n.Status().ClusterID)
 		}
