@@ -31,10 +31,9 @@ function show(now) {
   const errors = problemsFirst(now.streams).flatMap(errorDetails);
   document.getElementById("errors").hidden = errors.length === 0;
   set("error-texts", errors.join("\n"));
-  const silent = now.nodes.filter(n => n.error);
   const unapplied = now.nodes.find(n => n.config_unapplied);
   const files = unapplied ? `. Configuration not applied on ${unapplied.id}: ${unapplied.config_unapplied}` : "";
-  set("rest", said.rest + files + (silent.length > 0 ? `. No response from ${silent.map(n => n.id).join(", ")}, so figures are incomplete; restart what has failed` : ""));
+  set("rest", said.rest + files + silence(now.nodes, c));
   const focused = document.activeElement?.getAttribute("aria-label");
   showStreams(now.streams);
   if (c) showCluster(now, c);

@@ -46,6 +46,14 @@ function withFailedVoters(said, c) {
   return {level: "warn", text, rest: `${said.text} ${said.rest}`};
 }
 
+// silence returns a sentence to append about the nodes that have not answered, or "". c may be null.
+function silence(nodes, c) {
+  const ids = nodes.filter(n => n.error).map(n => n.id).join(", ");
+  if (ids === "") return "";
+  if (c?.state === "stopping") return `. This node is stopping, so figures lack ${ids}; open the page of another node`;
+  return `. No response from ${ids}, so figures are incomplete; restart what has failed`;
+}
+
 // errorDetails returns the errors of a stream that its verdict only summarizes.
 function errorDetails(s) {
   const ofSinks = s.sinks.filter(k => k.summary).map(k => `${s.name}, sink ${k.name}: ${k.last_error}`);

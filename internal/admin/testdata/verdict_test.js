@@ -31,6 +31,10 @@ assert.deepStrictEqual(withFailedVoters(fine, {state: "degraded", members}),
 assert.strictEqual(withFailedVoters(broken, {state: "degraded", members}), broken);
 assert.strictEqual(withFailedVoters(fine, {state: "ok", members}), fine);
 assert.strictEqual(withFailedVoters(fine, null), fine);
+const nodes = [{id: "a"}, {id: "b", error: "refused"}];
+assert.strictEqual(silence(nodes.slice(0, 1), null), "");
+assert.match(silence(nodes, {state: "ok"}), /No response from b, .*restart/);
+assert.strictEqual(silence(nodes, {state: "stopping"}), ". This node is stopping, so figures lack b; open the page of another node");
 w("good", "This node has no streams.", "");
 w("good", "a: fine.", "1,200 records/s · 3 partitions", stream("a", "good", "fine", 1200));
 w("good", "All 2 streams are healthy.", "5 records/s", stream("a", "good", "fine", 2), stream("b", "good", "fine", 3));
