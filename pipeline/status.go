@@ -55,6 +55,8 @@ type Status struct {
 	Apply string `json:"apply,omitempty"`
 	// ApplyStalled means that it has stopped, keeps failing, or cannot be run by the node that describes it.
 	ApplyStalled bool `json:"apply_stalled,omitempty"`
+	// Applying means that it is an apply, which is running or is expected to continue within minutes.
+	Applying bool `json:"applying,omitempty"`
 
 	// SourceWarnings describes problems of the source that stop nothing, such as replicas whose table is gone.
 	SourceWarnings []string `json:"source_warnings,omitempty"`
@@ -272,7 +274,7 @@ func (s *Stream) Status() Status {
 			st.Pending = *pending
 		}
 		progress := o.session.Progress()
-		st.Apply, st.ApplyStalled = progress.Text, progress.Stalled
+		st.Apply, st.ApplyStalled, st.Applying = progress.Text, progress.Stalled, progress.Applying
 		st.Flow, st.Tables = s.flowStatus(o), o.tables.status()
 		st.Audit = s.auditStatus(o, verdicts.Raw, nil)
 	} else {

@@ -52,7 +52,7 @@ func (m *Merger) Merge(now time.Time, all []NodeStatus, alone bool) Status {
 		}
 		out.SourceWarnings = union(out.SourceWarnings, n.SourceWarnings)
 		if out.Apply == "" {
-			out.Apply, out.ApplyStalled = n.Apply, n.ApplyStalled
+			out.Apply, out.ApplyStalled, out.Applying = n.Apply, n.ApplyStalled, n.Applying
 		}
 		if len(n.Pending) > len(out.Pending) {
 			out.Pending = n.Pending

@@ -201,10 +201,13 @@ func TestOnlyAnApplyThatContinuesCountsAsApplying(t *testing.T) {
 }
 
 func TestAChangeIsShownBeforeTheFirstPollOfARestartedStream(t *testing.T) {
-	store := newStore()
-	update(t, store, func(s *State) { s.Holder = &Holder{ID: "x", What: "twgd apply", Since: time.Now()} })
-	if got := join(t, store, new(host)).Progress(); !strings.Contains(got.Text, "twgd apply") || got.Stalled {
-		t.Errorf("the progress is %+v", got)
+	for what, request := range map[string]*Request{"twgd apply": {}, "twgd sink rebuild": nil} {
+		store := newStore()
+		update(t, store, func(s *State) { s.Holder, s.Request = &Holder{ID: "x", What: what, Since: time.Now()}, request })
+		got := join(t, store, new(host)).Progress()
+		if !strings.Contains(got.Text, what) || got.Stalled || got.Applying != (request != nil) {
+			t.Errorf("during %s, the progress is %+v", what, got)
+		}
 	}
 }
 

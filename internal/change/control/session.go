@@ -87,7 +87,7 @@ func Join(ctx context.Context, opt Options) (_ *Session, err error) {
 	}
 	s.opened = s.state.Number
 	if s.state.Holder != nil { // a change restarts the stream, whose status is read before the first poll
-		s.progress.Store(new(heldBy(s.state.Holder)))
+		s.progress.Store(new(heldBy(s.state, "starting")))
 	}
 	for sink, revision := range opt.Revisions {
 		switch standing := s.state.Sinks[sink].StandingOf(revision, opt.Node, opt.Shared && opt.Clustered); {
@@ -132,9 +132,12 @@ type Progress struct {
 	Stalled bool
 }
 
-// heldBy describes a stream of whose change only the holder is known.
-func heldBy(h *Holder) Progress {
-	return Progress{Text: fmt.Sprintf("a command is changing the stream (%v)", h)}
+// heldBy describes a stream whose holder is running. step is what an apply has reported last.
+func heldBy(state State, step string) Progress {
+	if state.Request == nil {
+		return Progress{Text: fmt.Sprintf("a command is changing the stream (%v)", state.Holder)}
+	}
+	return Progress{Text: fmt.Sprintf("an apply is running (%v): %s", state.Holder, step), Applying: true}
 }
 
 // Progress returns the result of the last poll.
@@ -290,10 +293,8 @@ func (f *follower) tend(ctx context.Context, state State) (Progress, error) {
 		return Progress{}, err
 	case q == nil && vacant:
 		return f.describeUnfinished(ctx)
-	case q == nil:
-		return heldBy(state.Holder), nil
 	case !vacant:
-		return Progress{Text: fmt.Sprintf("an apply is running (%v): %s", state.Holder, last), Applying: true}, nil
+		return heldBy(state, last), nil
 	case q.Stopped:
 		return Progress{Text: "an apply has stopped: " + last + "; run `twgd apply`", Stalled: true}, nil
 	case time.Now().Before(q.RetryAt):

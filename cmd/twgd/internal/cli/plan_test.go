@@ -9,8 +9,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/internal/change/control"
+	"github.com/stream-arrow/twgd/internal/objstore"
 )
 
 // edited is a stream whose NDJSON sink has the first and the third of three records.
@@ -137,6 +140,22 @@ func TestAFinishedApplyLeavesNoEventThatAdvisesAnApply_Slow(t *testing.T) {
 	if strings.Contains(status, "until you run") {
 		t.Errorf("after the apply, the status is\n%s", status)
 	}
+}
+
+func TestAnEditIsShownAsPendingDuringARebuild_Slow(t *testing.T) {
+	t.Parallel()
+	e := newEdited(t, "name: lake,", "name: lake, from: masked,")
+	raw, err := objstore.Open(t.Context(), "file://"+e.dir+"/raw", objstore.Options{})
+	e.must(err)
+	defer raw.Close()
+	_, err = control.Store{Bucket: raw, Stream: "orders"}.Update(t.Context(), func(s *control.State) error {
+		s.Holder = &control.Holder{ID: "other", What: "twgd sink rebuild", Since: time.Now()}
+		return nil
+	})
+	e.must(err)
+	e.replace(" from: masked,", "")
+	e.run(exit.Done, "reload", "from was removed")
+	e.run(exit.Done, "status --all", "twgd sink rebuild", "pending: sink lake", "configuration warning")
 }
 
 func TestStatusNamesARebuildThatHasFailed_Slow(t *testing.T) {

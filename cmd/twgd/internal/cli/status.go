@@ -202,7 +202,7 @@ func writeRemarks(to io.Writer, s *pipeline.Status) {
 	for _, line := range s.SourceWarnings {
 		fmt.Fprintln(to, "  source:", termtext.Line(line))
 	}
-	if !node.IsBeingChanged(s) { // these lines advise an apply, which is no remedy while a command is running
+	if !s.Applying { // these lines advise an apply
 		for _, line := range s.Pending {
 			fmt.Fprintln(to, "  pending:", termtext.Line(line))
 		}

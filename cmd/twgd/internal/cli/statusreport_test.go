@@ -88,10 +88,10 @@ func TestStatusAdvisesAnApplyOnlyWhileNoneIsRunning(t *testing.T) {
 	s := &st.Streams[0]
 	s.Pending = []string{"sink lake: from was added; old rows keep their values until you run `twgd apply`"}
 	wantCounts(t, statusText(t, statusReport{}, st), map[string]int{s.Pending[0]: 1})
-	s.Apply = "an apply is starting"
-	wantCounts(t, statusText(t, statusReport{}, st), map[string]int{"twgd apply": 0})
-	s.ApplyStalled = true
+	s.Apply = "a command is changing the stream"
 	wantCounts(t, statusText(t, statusReport{}, st), map[string]int{s.Pending[0]: 1})
+	s.Apply, s.Applying = "an apply is starting", true
+	wantCounts(t, statusText(t, statusReport{}, st), map[string]int{"twgd apply": 0})
 }
 
 func TestANodeThatStopsBlamesNeitherItsPeersNorTheLeader(t *testing.T) {

@@ -87,10 +87,6 @@ type ReloadResult struct {
 	Restarted []string      `json:"restarted,omitempty"` // streams that had stopped and are running again
 	Failed    []FailedStart `json:"failed,omitempty"`
 	Warnings  []string      `json:"warnings,omitempty"` // such as edits that wait for an apply
-
-	// passing has those of the Warnings that concern a stream which a command is changing. They are not logged, because
-	// an apply reloads the nodes before its other steps, and the events would advise an apply long after it has finished.
-	passing []string
 }
 
 // FailedStart is a stream that is not running after a reload.

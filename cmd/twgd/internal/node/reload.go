@@ -207,9 +207,7 @@ func (n *Node) logReload(r *ReloadResult) {
 		n.log.Info("stream restarted", "stream", name, "event", true)
 	}
 	for _, w := range r.Warnings {
-		if !slices.Contains(r.passing, w) {
-			n.log.Warn("configuration warning", "reason", w)
-		}
+		n.log.Warn("configuration warning", "reason", w)
 	}
 }
 

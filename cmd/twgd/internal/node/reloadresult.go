@@ -32,16 +32,12 @@ func (r *ReloadResult) verify(ctx context.Context, streams []*pipeline.Stream, c
 	checking, cancel := context.WithTimeout(ctx, reloadTimeout)
 	defer cancel()
 	for _, i := range started {
-		warnings := configs[i].Warnings(checking)
-		r.Warnings = append(r.Warnings, warnings...)
-		if len(warnings) > 0 && IsBeingChanged(new(streams[i].Status())) {
-			r.passing = append(r.passing, warnings...)
+		// An apply reloads the nodes before its other steps. The events would advise an apply long after it has finished.
+		if !streams[i].Status().Applying {
+			r.Warnings = append(r.Warnings, configs[i].Warnings(checking)...)
 		}
 	}
 }
-
-// IsBeingChanged reports whether an apply or another command is changing a stream, and is expected to finish.
-func IsBeingChanged(s *pipeline.Status) bool { return s.Apply != "" && !s.ApplyStalled }
 
 func (r *ReloadResult) fail(c *pipeline.Config, err error) {
 	r.Failed = append(r.Failed, FailedStart{c.Name, err.Error()})
