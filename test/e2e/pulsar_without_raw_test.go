@@ -97,6 +97,7 @@ func TestPulsarWithoutRawAcknowledgesOnlyWhatTheSinkHas_Long(t *testing.T) {
 	b.exits(3, "", "audit", "--rows")
 	b.exits(0, "", "recover", "s/db", "--from", "0")
 	b.awaitRows(0, 101)
+	b.exits(0, "0 differences", "audit", "--rows", "--values") // this ends the finding while Pulsar still has the messages
 
 	t.Log("messages that Pulsar deletes before the sink has them are a gap")
 	b.killAfterReading(101, 102)
