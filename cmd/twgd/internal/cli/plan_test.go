@@ -142,20 +142,37 @@ func TestAFinishedApplyLeavesNoEventThatAdvisesAnApply_Slow(t *testing.T) {
 	}
 }
 
-func TestAnEditIsShownAsPendingDuringARebuild_Slow(t *testing.T) {
-	t.Parallel()
-	e := newEdited(t, "name: lake,", "name: lake, from: masked,")
-	raw, err := objstore.Open(t.Context(), "file://"+e.dir+"/raw", objstore.Options{})
+// hold stores what a command stores while it changes the stream. Only an apply has a request.
+func (e *edited) hold(command string, request *control.Request) {
+	raw, err := objstore.Open(e.Context(), "file://"+e.dir+"/raw", objstore.Options{})
 	e.must(err)
 	defer raw.Close()
-	_, err = control.Store{Bucket: raw, Stream: "orders"}.Update(t.Context(), func(s *control.State) error {
-		s.Holder = &control.Holder{ID: "other", What: "twgd sink rebuild", Since: time.Now()}
+	_, err = control.Store{Bucket: raw, Stream: "orders"}.Update(e.Context(), func(s *control.State) error {
+		s.Holder, s.Request = &control.Holder{ID: "other", What: command, Since: time.Now()}, request
 		return nil
 	})
 	e.must(err)
+}
+
+func TestAnEditIsShownAsPendingDuringARebuild_Slow(t *testing.T) {
+	t.Parallel()
+	e := newEdited(t, "name: lake,", "name: lake, from: masked,")
+	e.hold("twgd sink rebuild", nil)
 	e.replace(" from: masked,", "")
 	e.run(exit.Done, "reload", "from was removed")
 	e.run(exit.Done, "status --all", "twgd sink rebuild", "pending: sink lake", "configuration warning")
+}
+
+func TestAReloadDuringAnApplyPrintsItsWarningsWithoutLoggingThem_Slow(t *testing.T) {
+	t.Parallel()
+	e := newEdited(t, "name: lake,", "name: lake, from: masked,")
+	e.hold("twgd apply", new(control.Request))
+	e.replace(" from: masked,", "")
+	e.run(exit.Done, "reload", "from was removed")
+	status := e.wants(exit.Done, []string{"an apply is running", "configuration changed"}, "status", "--all", "-c", e.file)
+	if strings.Contains(status, "configuration warning") {
+		t.Errorf("during the apply, the status is\n%s", status)
+	}
 }
 
 func TestStatusNamesARebuildThatHasFailed_Slow(t *testing.T) {

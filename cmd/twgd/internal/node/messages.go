@@ -87,6 +87,10 @@ type ReloadResult struct {
 	Restarted []string      `json:"restarted,omitempty"` // streams that had stopped and are running again
 	Failed    []FailedStart `json:"failed,omitempty"`
 	Warnings  []string      `json:"warnings,omitempty"` // such as edits that wait for an apply
+
+	// unlogged has those of the Warnings that concern a stream during an apply. An apply reloads the nodes before its
+	// other steps, so the events would advise an apply long after it has finished.
+	unlogged []string
 }
 
 // FailedStart is a stream that is not running after a reload.

@@ -207,7 +207,9 @@ func (n *Node) logReload(r *ReloadResult) {
 		n.log.Info("stream restarted", "stream", name, "event", true)
 	}
 	for _, w := range r.Warnings {
-		n.log.Warn("configuration warning", "reason", w)
+		if !slices.Contains(r.unlogged, w) {
+			n.log.Warn("configuration warning", "reason", w)
+		}
 	}
 }
 

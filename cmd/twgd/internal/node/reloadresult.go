@@ -32,9 +32,10 @@ func (r *ReloadResult) verify(ctx context.Context, streams []*pipeline.Stream, c
 	checking, cancel := context.WithTimeout(ctx, reloadTimeout)
 	defer cancel()
 	for _, i := range started {
-		// An apply reloads the nodes before its other steps. The events would advise an apply long after it has finished.
-		if !streams[i].Status().Applying {
-			r.Warnings = append(r.Warnings, configs[i].Warnings(checking)...)
+		warnings := configs[i].Warnings(checking)
+		r.Warnings = append(r.Warnings, warnings...)
+		if len(warnings) > 0 && streams[i].Status().Applying {
+			r.unlogged = append(r.unlogged, warnings...)
 		}
 	}
 }
