@@ -90,3 +90,14 @@ func TestSinkIsBehindIfAReaderLacksIt(t *testing.T) {
 		t.Errorf("beside a reader: %+v", st)
 	}
 }
+
+func TestAnApplyThatOneNodeSeesIsShownForTheCluster(t *testing.T) {
+	unaware := NodeStatus{Node: "a", Status: Status{State: "running"}}
+	aware := NodeStatus{Node: "b", Status: Status{State: "running", Apply: "an apply is starting", Applying: true}}
+	for _, nodes := range [][]NodeStatus{{unaware, aware}, {aware, unaware}} {
+		st := new(Merger).Merge(time.Now(), nodes, false)
+		if st.Apply != aware.Apply || !st.Applying || st.ApplyStalled {
+			t.Errorf("with node %s first, the status is %+v", nodes[0].Node, st)
+		}
+	}
+}

@@ -201,11 +201,11 @@ func TestOnlyAnApplyThatContinuesCountsAsApplying(t *testing.T) {
 }
 
 func TestAChangeIsShownBeforeTheFirstPollOfARestartedStream(t *testing.T) {
-	for what, request := range map[string]*Request{"twgd apply": {}, "twgd sink rebuild": nil} {
+	for what, request := range map[string]*Request{"twgd apply": {}, "twgd sink rebuild": nil, "twgd forget": {Stopped: true}} {
 		store := newStore()
 		update(t, store, func(s *State) { s.Holder, s.Request = &Holder{ID: "x", What: what, Since: time.Now()}, request })
 		got := join(t, store, new(host)).Progress()
-		if !strings.Contains(got.Text, what) || got.Stalled || got.Applying != (request != nil) {
+		if !strings.Contains(got.Text, what) || got.Stalled || got.Applying != (what == "twgd apply") {
 			t.Errorf("during %s, the progress is %+v", what, got)
 		}
 	}

@@ -134,7 +134,7 @@ type Progress struct {
 
 // heldBy describes a stream whose holder is running. step is what an apply has reported last.
 func heldBy(state State, step string) Progress {
-	if state.Request == nil {
+	if state.Request == nil || state.Request.Stopped { // an apply replaces a stopped request before its first step
 		return Progress{Text: fmt.Sprintf("a command is changing the stream (%v)", state.Holder)}
 	}
 	return Progress{Text: fmt.Sprintf("an apply is running (%v): %s", state.Holder, step), Applying: true}

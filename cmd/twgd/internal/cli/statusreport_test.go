@@ -90,7 +90,9 @@ func TestStatusAdvisesAnApplyOnlyWhileNoneIsRunning(t *testing.T) {
 	wantCounts(t, statusText(t, statusReport{}, st), map[string]int{s.Pending[0]: 1})
 	s.Apply = "a command is changing the stream"
 	wantCounts(t, statusText(t, statusReport{}, st), map[string]int{s.Pending[0]: 1})
-	s.Apply, s.Applying = "an apply is starting", true
+	s.Apply, s.ApplyStalled = "an apply has stopped", true
+	wantCounts(t, statusText(t, statusReport{}, st), map[string]int{s.Pending[0]: 1})
+	s.Apply, s.ApplyStalled, s.Applying = "an apply is starting", false, true
 	wantCounts(t, statusText(t, statusReport{}, st), map[string]int{"twgd apply": 0})
 }
 
