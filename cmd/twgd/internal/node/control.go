@@ -113,8 +113,12 @@ func (h *streamHost) Restarting() bool { return h.run.restarting.Load() }
 
 func (h *streamHost) Execute(vacant control.State) (whyNot string) {
 	n := h.node
-	if !n.applying.TryLock() {
-		return "it is busy with another apply"
+	if !n.applying.CompareAndSwap(nil, new(h.run.Name())) {
+		other := n.applying.Load()
+		if other != nil && *other != h.run.Name() {
+			return "it is busy with another apply"
+		}
+		return "" // an earlier call has yet to take the hold, or has just ended and leaves the request to the next poll
 	}
 	cfg, files := n.loadFor(h.run.Name())
 	want := vacant.Confirmed
@@ -122,12 +126,12 @@ func (h *streamHost) Execute(vacant control.State) (whyNot string) {
 		want = h.Loaded().Digest()
 	}
 	if cfg == nil || files.Digest() != want {
-		n.applying.Unlock()
+		n.applying.Store(nil)
 		return cmp.Or(files.Problem, errOtherFiles.Error())
 	}
 	i := slices.IndexFunc(cfg.Streams, func(s pipeline.Config) bool { return s.Name == h.run.Name() })
 	n.following.Go(func() {
-		defer n.applying.Unlock()
+		defer n.applying.Store(nil)
 		n.finishApply(&cfg.Streams[i], files, vacant)
 	})
 	return ""

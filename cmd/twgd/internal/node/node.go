@@ -66,8 +66,8 @@ type Node struct {
 	reloads  sync.Map              // by token: the reloadAnswer
 
 	agreement agreement
-	following sync.WaitGroup // the work that the control logs have asked for
-	applying  sync.Mutex     // held while the node finishes an apply
+	following sync.WaitGroup         // the work that the control logs have asked for
+	applying  atomic.Pointer[string] // the stream whose apply the node is finishing; nil if there is none
 
 	mu        sync.Mutex
 	current   *nodeconfig.Config // what was applied last; cfg is what the process has begun with
