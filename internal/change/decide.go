@@ -119,7 +119,8 @@ func (f *Facts) keep(k *Sink, e Edit) Step {
 	return s
 }
 
-const sinkBlocked = "the sink is blocked"
+// sinkBlocked avoids the word "blocked", because the status shows that state only after the next record has arrived.
+const sinkBlocked = "the sink takes no new rows"
 
 // rewrite returns the one pass that applies all edits and repairs of a sink. It has no reasons if there are none.
 func (f *Facts) rewrite(k *Sink, e Edit, o *Options) Step {
@@ -308,7 +309,7 @@ func (k *Sink) meanwhile(e Edit) string {
 	case k.Reshaped || k.switchesTable():
 		return sinkBlocked
 	case k.relaid() || len(k.Changes) > 0:
-		return "the sink is blocked or keeps its layout"
+		return "the sink either takes no new rows or keeps its layout"
 	case e.Pending():
 		return "existing rows stay as they are"
 	}
