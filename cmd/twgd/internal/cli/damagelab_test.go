@@ -153,13 +153,24 @@ func (l *damageLab) load() {
 	l.Helper()
 	l.configure()
 	l.send(hit, hit, spared)
-	l.run(exit.Done, "run --once")
-	if l.damaged {
-		return
-	}
-	l.through = slices.MinFunc([]time.Time{l.storedTime(hit), l.storedTime(spared)}, time.Time.Compare)
-	if l.through.IsZero() {
-		l.Fatal("the load has stored no time")
+	// A single load stores no time if its source takes over five seconds to answer, or its last steps take over ten. That
+	// can happen under the race detector on a busy machine, so only a load that took so long may be repeated.
+	const shortestLimit, attempts = 5 * time.Second, 3
+	for attempt := 1; ; attempt++ {
+		began := time.Now()
+		l.run(exit.Done, "run --once")
+		took := time.Since(began)
+		if l.damaged {
+			return
+		}
+		l.through = slices.MinFunc([]time.Time{l.storedTime(hit), l.storedTime(spared)}, time.Time.Compare)
+		if !l.through.IsZero() {
+			return
+		}
+		if took < shortestLimit || attempt == attempts {
+			l.Fatalf("load %d took %v, and has stored no time", attempt, took)
+		}
+		l.Logf("repeating a load that took %v, and has stored no time", took)
 	}
 }
 
