@@ -118,14 +118,21 @@ func (t *Tracker) Begin(ctx context.Context) {
 		const longest = 5 * time.Second // an unreachable source is for the load to report
 		ctx, cancel := context.WithTimeout(ctx, longest)
 		defer cancel()
-		_, _ = t.opt.Source.Next(ctx) // without this position, no time is stored
+		_, err := t.opt.Source.Next(ctx)
+		if err != nil && ctx.Err() == context.DeadlineExceeded {
+			t.opt.Log.Warn("the source did not report its position in time, so the tables may keep an older completeness time until the next run", "limit", longest)
+		}
 	}
 }
 
 // Finish stores the times after a single load, whose tables get no further commit.
 func (t *Tracker) Finish(ctx context.Context) {
-	if t.hasHeartbeat() {
-		t.round(ctx, true)
+	if !t.hasHeartbeat() {
+		return
+	}
+	t.round(ctx, true)
+	if ctx.Err() != nil {
+		t.opt.Log.Warn("the time for shutting down has run out, so some tables may keep an older completeness time until the next run")
 	}
 }
 
