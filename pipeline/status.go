@@ -55,7 +55,7 @@ type Status struct {
 	Apply string `json:"apply,omitempty"`
 	// ApplyStalled means that it has stopped, keeps failing, or cannot be run by the node that describes it.
 	ApplyStalled bool `json:"apply_stalled,omitempty"`
-	// Applying means that a confirmed apply is running, or is expected to continue within minutes.
+	// Applying means that a confirmed apply is running, waits for its turn, or is expected to continue within minutes.
 	Applying bool `json:"applying,omitempty"`
 
 	// SourceWarnings describes problems of the source that stop nothing, such as replicas whose table is gone.

@@ -37,14 +37,17 @@ func update(t *testing.T, s Store, edit func(*State)) State {
 func fence(s *State) { s.Restart, s.Fence = s.Number, s.Number }
 
 // host counts what a session asks of it.
-type host struct{ restarts, executions atomic.Int64 }
+type host struct {
+	restarts, executions atomic.Int64
+	refusal              error // the result of Execute
+}
 
-func (*host) Loaded() Files          { return Files{} }
-func (*host) Files() Files           { return Files{} }
-func (*host) Reload(string)          {}
-func (*host) Restarting() bool       { return false }
-func (h *host) Restart()             { h.restarts.Add(1) }
-func (h *host) Execute(State) string { h.executions.Add(1); return "" }
+func (*host) Loaded() Files         { return Files{} }
+func (*host) Files() Files          { return Files{} }
+func (*host) Reload(string)         {}
+func (*host) Restarting() bool      { return false }
+func (h *host) Restart()            { h.restarts.Add(1) }
+func (h *host) Execute(State) error { h.executions.Add(1); return h.refusal }
 
 func join(t *testing.T, store Store, h *host) *Session {
 	s, err := Join(t.Context(), Options{Store: store, Host: h, Node: "a", ID: "a~1", Shared: true, Changed: func(context.Context) {}, Log: slog.New(slog.DiscardHandler)})
@@ -198,6 +201,24 @@ func TestOnlyAnApplyThatContinuesCountsAsApplying(t *testing.T) {
 		expect(true, new(Request))
 		expect(false, nil)
 	})
+}
+
+func TestAnApplyThatWaitsForItsTurnIsNotStalled(t *testing.T) {
+	for refusal, want := range map[error]Progress{
+		ErrBusy:                        {Text: "an apply waits until node a has finished that of another stream", Applying: true},
+		errors.New("its files differ"): {Text: "an apply is unfinished, and node a cannot run it: its files differ", Stalled: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			store := newStore()
+			update(t, store, func(s *State) { s.Request = new(Request) })
+			s := join(t, store, &host{refusal: refusal})
+			go s.Run(t.Context())
+			synctest.Wait()
+			if got := s.Progress(); got != want {
+				t.Errorf("the progress is %+v, want %+v", got, want)
+			}
+		})
+	}
 }
 
 func TestAChangeIsShownBeforeTheFirstPollOfARestartedStream(t *testing.T) {

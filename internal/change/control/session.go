@@ -30,8 +30,11 @@ type Host interface {
 	// Restarting reports whether another run follows this one.
 	Restarting() bool
 	// Execute starts the request of a state whose holder has stopped. Otherwise it returns why it cannot.
-	Execute(State) (whyNot string)
+	Execute(State) error
 }
+
+// ErrBusy is returned by Host.Execute while the node is finishing the apply of another stream.
+var ErrBusy = errors.New("the node is busy with the apply of another stream")
 
 // Options describe one run of a stream.
 type Options struct {
@@ -126,9 +129,9 @@ func (s *Session) Waits(sink string) bool { return s != nil && s.waiting[sink] }
 // Progress describes an unfinished apply or rebuild. It is zero if there is none.
 type Progress struct {
 	Text string
-	// Applying means that a confirmed apply is running, or is expected to continue within minutes.
+	// Applying means that a confirmed apply is running, waits for its turn, or is expected to continue within minutes.
 	Applying bool
-	// Stalled means that a confirmed apply is not expected to do so, or that a rewrite was left unfinished.
+	// Stalled means that none of that is true of a confirmed apply, or that a rewrite was left unfinished.
 	Stalled bool
 }
 
@@ -302,8 +305,12 @@ func (f *follower) tend(ctx context.Context, state State) (Progress, error) {
 		hopeful := q.Attempts < hopefulAttempts
 		return Progress{Text: text, Applying: hopeful, Stalled: !hopeful}, nil
 	}
-	if why := f.opt.Host.Execute(state); why != "" {
-		return Progress{Text: fmt.Sprintf("an apply is unfinished, and node %s cannot run it: %s", f.opt.Node, why), Stalled: true}, nil
+	err = f.opt.Host.Execute(state)
+	switch {
+	case errors.Is(err, ErrBusy):
+		return Progress{Text: fmt.Sprintf("an apply waits until node %s has finished that of another stream", f.opt.Node), Applying: true}, nil
+	case err != nil:
+		return Progress{Text: fmt.Sprintf("an apply is unfinished, and node %s cannot run it: %v", f.opt.Node, err), Stalled: true}, nil
 	}
 	return Progress{Text: "an apply is starting", Applying: true}, nil
 }

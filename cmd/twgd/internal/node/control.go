@@ -111,14 +111,14 @@ func (h *streamHost) Restart() {
 
 func (h *streamHost) Restarting() bool { return h.run.restarting.Load() }
 
-func (h *streamHost) Execute(vacant control.State) (whyNot string) {
+func (h *streamHost) Execute(vacant control.State) error {
 	n := h.node
 	if !n.applying.CompareAndSwap(nil, new(h.run.Name())) {
 		other := n.applying.Load()
 		if other != nil && *other != h.run.Name() {
-			return "it is busy with another apply"
+			return control.ErrBusy
 		}
-		return "" // an earlier call has yet to take the hold, or has just ended and leaves the request to the next poll
+		return nil // an earlier call has yet to take the hold, or has just ended and leaves the request to the next poll
 	}
 	cfg, files := n.loadFor(h.run.Name())
 	want := vacant.Confirmed
@@ -127,14 +127,14 @@ func (h *streamHost) Execute(vacant control.State) (whyNot string) {
 	}
 	if cfg == nil || files.Digest() != want {
 		n.applying.Store(nil)
-		return cmp.Or(files.Problem, errOtherFiles.Error())
+		return errors.New(cmp.Or(files.Problem, errOtherFiles.Error()))
 	}
 	i := slices.IndexFunc(cfg.Streams, func(s pipeline.Config) bool { return s.Name == h.run.Name() })
 	n.following.Go(func() {
 		defer n.applying.Store(nil)
 		n.finishApply(&cfg.Streams[i], files, vacant)
 	})
-	return ""
+	return nil
 }
 
 // finishApply carries out a stored request. It outlasts the restarts of the stream.

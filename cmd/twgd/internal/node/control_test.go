@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"log/slog"
 	"testing"
 
@@ -11,11 +12,12 @@ import (
 func TestOnlyTheApplyOfAnotherStreamKeepsANodeFromARequest(t *testing.T) {
 	n := new(Node)
 	n.applying.Store(new("orders"))
-	for stream, want := range map[string]string{"orders": "", "bills": "it is busy with another apply"} {
+	for stream, want := range map[string]error{"orders": nil, "bills": control.ErrBusy} {
 		run := &running{Stream: pipeline.New(&pipeline.Config{Name: stream}, pipeline.Options{Log: slog.New(slog.DiscardHandler)})}
 		host := &streamHost{node: n, run: run}
-		if got := host.Execute(control.State{Request: new(control.Request)}); got != want {
-			t.Errorf("for stream %s, the reason is %q, want %q", stream, got, want)
+		err := host.Execute(control.State{Request: new(control.Request)})
+		if !errors.Is(err, want) {
+			t.Errorf("for stream %s, the error is %v, want %v", stream, err, want)
 		}
 	}
 	if current := n.applying.Load(); current == nil || *current != "orders" {

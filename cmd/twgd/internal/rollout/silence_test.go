@@ -25,12 +25,12 @@ type member struct {
 	restart context.CancelFunc
 }
 
-func (m *member) Loaded() control.Files        { return m.files }
-func (m *member) Files() control.Files         { return m.files }
-func (m *member) Reload(string)                {}
-func (m *member) Restart()                     { m.restart() }
-func (m *member) Restarting() bool             { return true }
-func (m *member) Execute(control.State) string { return "" }
+func (m *member) Loaded() control.Files       { return m.files }
+func (m *member) Files() control.Files        { return m.files }
+func (m *member) Reload(string)               {}
+func (m *member) Restart()                    { m.restart() }
+func (m *member) Restarting() bool            { return true }
+func (m *member) Execute(control.State) error { return nil }
 
 // join opens a run of the stream as the process a~1.
 func (m *member) join() *control.Session {
