@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -143,4 +144,34 @@ func TestForceDoesNotEndALeadersTerm(t *testing.T) {
 		}
 		nodes[0].mustSet("a", "1")
 	})
+}
+
+// The only voter restarts, and a standby forces an election before the voter has started its own. A standby that has
+// restarted too does not know that its configuration is committed, so it may win, and must then step down.
+func TestAStandbyDoesNotRemainLeaderAfterAForcedElection(t *testing.T) {
+	for _, restarts := range []bool{false, true} {
+		bubble(t, func(t *testing.T) {
+			_, nodes := three(t)
+			voter, standby := nodes[0], nodes[1]
+			grow(t, 1, voter, standby)
+			voter.mustSet("a", "1")
+			time.Sleep(time.Second) // the standby learns of the commit
+			voter.stop()
+			if restarts {
+				standby.stop()
+				standby.start()
+			}
+			time.Sleep(30 * time.Second)
+			voter.start()
+			err := standby.q.ForceCampaign(t.Context())
+			if errors.Is(err, ErrRefused) == restarts {
+				t.Errorf("restarts is %t, and the forced election ends with %v", restarts, err)
+			}
+			time.Sleep(30 * time.Second)
+			if leaderOf(t, voter, standby) != voter {
+				t.Fatalf("restarts is %t, and the standby leads without a vote", restarts)
+			}
+			ok(t, voter.q.Promote(t.Context(), standby.id))
+		})
+	}
 }

@@ -294,7 +294,9 @@ func (q *Quorum) campaign() error {
 // result is nil if there is a leader afterwards, this server or another.
 //
 // It is refused if no majority of the voters answers: the term would grow in vain, and end the term
-// of a leader that is met later.
+// of a leader that is met later. It is also refused if a configuration that this server knows to be
+// committed gives it no vote. Raft makes a leader without a vote step down only when it learns of that
+// commit, so this server would keep leading, and could never be promoted.
 func (q *Quorum) ForceCampaign(ctx context.Context) error {
 	if err := q.gate.enter(ctx); err != nil {
 		return err
@@ -302,6 +304,10 @@ func (q *Quorum) ForceCampaign(ctx context.Context) error {
 	defer q.gate.leave()
 	if q.leader() != "" {
 		return nil
+	}
+	state := q.State()
+	if state.Role != membership.Voter && state.ConfigCommitted {
+		return fmt.Errorf("%w: the committed configuration gives this server no vote", ErrRefused)
 	}
 	if err := q.reachable(ctx); err != nil {
 		return err
