@@ -9,6 +9,7 @@ import (
 	"github.com/stream-arrow/twgd/internal/client/iceberg/catalog"
 	"github.com/stream-arrow/twgd/internal/client/iceberg/snapshots"
 	"github.com/stream-arrow/twgd/internal/table/committer"
+	"github.com/stream-arrow/twgd/sinks"
 	"github.com/stream-arrow/twgd/sinks/iceberg/internal/coverage"
 	"github.com/stream-arrow/twgd/sinks/internal/datafile"
 	"github.com/stream-arrow/twgd/sinks/internal/tablesink"
@@ -106,10 +107,14 @@ func (l *tableLoad) covered(ctx context.Context, v *view, have coverage.Coverage
 	v.warnIfLarge()
 }
 
-// absent returns those of the rows that the table lacks, without empty sets. Covered rows are looked up,
-// so that a replay restores rows that were deleted. Where rows cannot be identified, coverage decides.
+// absent returns those of the rows that the table lacks, without empty sets. A replay looks up the covered ones, and so
+// restores those that were deleted. Any other load must not: it may have waited while an erasure or an edit removed them.
+// Where rows cannot be identified, coverage decides.
 func (v *view) absent(ctx context.Context, rows spans, have coverage.Coverage) (out spans, err error) {
 	out = have.Missing(rows)
+	if !sinks.IsReplay(ctx) {
+		return out, nil
+	}
 	var s *scan
 	for p, set := range rows {
 		covered := set.Intersection(have.Spans[p])

@@ -368,3 +368,16 @@ func testSearchReturnsCertainOffsets(t *testing.T, l *lake) {
 		t.Errorf("the row of a recreated topic counts as one of its predecessor: %+v", got)
 	}
 }
+
+// A node is suspended with a load, another node commits the same records, and an erasure removes one of them.
+func TestOnlyAReplayRestoresARowThatIsCovered(t *testing.T) {
+	l := newLake(t, startFake(t))
+	suspended, other := l.sink(), l.sink()
+	late := l.begin(suspended, rows(p0, 0, 4))
+	l.write(other, rows(p0, 0, 3))
+	must(other.Erase(t.Context(), p0, erased(rows(p0, 0, 1))))
+	must(0, l.try(late))
+	l.holds(rows(p0, 1, 4))
+	l.replay(other, rows(p0, 0, 4))
+	l.holds(rows(p0, 0, 4))
+}

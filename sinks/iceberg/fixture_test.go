@@ -306,6 +306,13 @@ func (l *lake) write(s *Sink, batches ...*sinks.Batch) {
 	s.shared.Upkeep.Wait()
 }
 
+// replay is write for `twgd recover`.
+func (l *lake) replay(s *Sink, batches ...*sinks.Batch) {
+	l.t.Helper()
+	must(l.begin(s, batches...).Commit(sinks.WithReplay(l.t.Context()), nil))
+	s.shared.Upkeep.Wait()
+}
+
 // holds expects exactly the rows of these batches for their partition.
 func (l *lake) holds(batches ...*sinks.Batch) {
 	l.t.Helper()

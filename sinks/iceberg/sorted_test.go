@@ -59,7 +59,7 @@ func testSortOrder(t *testing.T, l *lake) {
 	l.sortBy([4]string{"__kafka_timestamp", "day", "desc", "nulls-last"}) // offset 2 is the first of a day
 	must(s.Erase(t.Context(), p0, erased(rows(p0, 4, 5))))
 	l.newest("2 [21 7 5 20 6 2 3 1 0]")
-	l.write(s, typed(rows(p0, 0, 8), fields...)) // as recover does
+	l.replay(s, typed(rows(p0, 0, 8), fields...))
 	l.newest("2 [4]")
 	l.shows(s, 0, 1, 2, 3, 4, 5, 6, 7, 10, 11)
 }

@@ -263,7 +263,7 @@ func testPositionDeletes(t *testing.T, l *lake) {
 		t.Errorf("erased %+v", got)
 	}
 	f(2, 3, 5)
-	l.write(s, rows(p0, 3, 6)) // as recover does
+	l.replay(s, rows(p0, 3, 6))
 	f(2, 3, 4, 5)
 }
 

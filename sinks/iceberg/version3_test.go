@@ -176,7 +176,7 @@ func testDeletionVectors(t *testing.T, l *lake) {
 	if left := must(l.tree().Deletes(t.Context(), l.meta().Current())); len(left) != 1 || l.meta().Current().Summary["removed-dvs"] != "1" {
 		t.Errorf("the vectors %+v are left after %v", left, l.meta().Current().Summary)
 	}
-	l.write(s, rows(p0, 3, 6)) // as recover does
+	l.replay(s, rows(p0, 3, 6))
 	l.shows(s, 2, 3, 4, 5)
 	must(s.Erase(t.Context(), p0, erased(rows(p0, 5, 6))))
 	l.shows(s, 2, 3, 4)
