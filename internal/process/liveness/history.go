@@ -39,7 +39,7 @@ type record struct {
 	draining bool      // as of the last report that listed it
 }
 
-// update reports whether a verdict has changed.
+// update reports whether a verdict has changed, or a process has fallen silent.
 func (h *history) update(now time.Time, report []Process) (changed bool) {
 	resumed := now.Sub(h.reported) > currentFor
 	h.reported = now
@@ -62,7 +62,7 @@ func (h *history) update(now time.Time, report []Process) (changed bool) {
 	}
 	for node, records := range h.nodes {
 		for instance, r := range records {
-			before := r.verdict
+			before, wasSilent := r.verdict, !r.silent.IsZero()
 			p, ok := listed[node][instance]
 			if !ok {
 				p, ok = listed[node][""]
@@ -79,7 +79,8 @@ func (h *history) update(now time.Time, report []Process) (changed bool) {
 			case !r.verdict.Gone():
 				r.verdict = Verdict{}
 			}
-			changed = changed || r.verdict != before
+			fellSilent := !wasSilent && !r.silent.IsZero() && !before.Gone()
+			changed = changed || r.verdict != before || fellSilent
 		}
 		if len(records) == 0 {
 			delete(h.nodes, node)
@@ -123,7 +124,7 @@ func (r *record) observe(now time.Time, p Process) {
 		r.verdict = Verdict{State: Alive}
 	case r.verdict.Gone():
 	case p.State == Left, p.State == Failed && now.Sub(r.silent) >= patience[r.mistakes]:
-		r.verdict = Verdict{State: p.State, Since: now}
+		r.verdict = Verdict{State: p.State, Since: now, Silent: r.silent}
 	}
 }
 

@@ -30,6 +30,9 @@ type Verdict struct {
 	// Since is when this node learned that the process is gone. It identifies one absence: it
 	// changes only after the process has been seen alive again.
 	Since time.Time
+	// Silent is when reports began to call the process failed, or zero if it has left without that. The nodes
+	// confirm a failure up to a second apart, but each has this time before any of them has its verdict.
+	Silent time.Time
 }
 
 // Gone reports whether the work of the process should be taken over.
@@ -96,8 +99,9 @@ func (v *View) Draining(node string) bool {
 	return v.history.draining(time.Now(), node)
 }
 
-// Changed returns a channel that is closed when the next report changes a verdict. Call it before
-// Of, so that no change is missed. Verdicts that become Unknown for lack of reports do not close it.
+// Changed returns a channel that is closed when the next report changes a verdict, or begins to call
+// a process failed. Call it before Of, so that no change is missed. Verdicts that become Unknown for
+// lack of reports do not close it.
 func (v *View) Changed() <-chan struct{} {
 	if v == nil {
 		return nil

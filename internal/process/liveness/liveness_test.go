@@ -95,6 +95,28 @@ func TestVerdictsNeedAQuorum(t *testing.T) {
 	}
 }
 
+func TestWaitersAreWokenByASilenceBeforeItIsConfirmed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v := new(View)
+		report(v, 1, n1(Alive))
+		changed := v.Changed()
+		report(v, 1, n1(Failed))
+		silent := time.Now()
+		select {
+		case <-changed:
+		default:
+			t.Error("waiters were not woken")
+		}
+		if got := v.Of("n1~a"); got != (Verdict{State: Alive}) {
+			t.Errorf("before the confirmation: %v", got)
+		}
+		report(v, 2, n1(Failed))
+		if got, want := v.Of("n1~a"), (Verdict{State: Failed, Since: silent.Add(Confirm), Silent: silent}); got != want {
+			t.Errorf("after the confirmation: %v, want %v", got, want)
+		}
+	})
+}
+
 func TestAFlappingProcessIsDeclaredFailedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v, absences := new(View), 0

@@ -96,7 +96,7 @@ func (j *judge) noteAbsent(holders []raw.Holder) {
 		}
 		absent[h.Node] = true
 		v := j.of(h.Node)
-		before, ok := j.entryAt(v.Since)
+		before, ok := j.entryBefore(v)
 		if c, known := all.of(h, v); ok && h.Entry > before && !known {
 			pause := firstComeback
 			if c.absence.Equal(v.Since) {
@@ -125,7 +125,17 @@ func (j *judge) entryAt(t time.Time) (entry int64, ok bool) {
 	return j.looks[i].entry, true
 }
 
-// decide treats a claim after the verdict as proof that the process was running then, although the
+// entryBefore returns the last entry whose claims may be older than an absence. Another node may confirm the failure
+// first, adopt the partition and lose it again, all before this one has the verdict. The look that followed the first
+// report of silence precedes that.
+func (j *judge) entryBefore(v liveness.Verdict) (entry int64, ok bool) {
+	if j.perNode && !v.Silent.IsZero() {
+		return j.entryAt(v.Silent)
+	}
+	return j.entryAt(v.Since)
+}
+
+// decide treats a claim during an absence as proof that the process was running then, although the
 // cluster cannot reach it. It may die at any time, so its own partition, which no source reassigns, is
 // adopted again after a pause.
 func (j *judge) decide(h raw.Holder) decision {
@@ -136,7 +146,7 @@ func (j *judge) decide(h raw.Holder) decision {
 		if c, ok := j.comebacks.of(h, v); ok && j.now().Sub(c.seen) >= c.pause-quietFor {
 			return whenQuiet
 		}
-		switch before, ok := j.entryAt(v.Since); {
+		switch before, ok := j.entryBefore(v); {
 		case !ok || h.Entry > before:
 			return leave
 		case j.perNode:

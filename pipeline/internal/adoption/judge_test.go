@@ -49,6 +49,26 @@ func TestWhichPartitionsAreAdopted(t *testing.T) {
 	}
 }
 
+func TestAPartitionThatWasTakenBackBeforeThisNodesVerdictIsNotAdoptedAgain(t *testing.T) {
+	at := func(second int) time.Time { return time.Unix(int64(second), 0) }
+	failed := liveness.Verdict{State: liveness.Failed, Silent: at(10), Since: at(13)}
+	j := judge{node: "me", perNode: true, of: func(string) liveness.Verdict { return failed }}
+	j.looked(at(10), 2)
+	j.looked(at(13), 4) // another node has adopted the partition with entry 3
+	untouched, takenBack := raw.Holder{Node: "x", Entry: 2}, raw.Holder{Node: "x", Entry: 4}
+	if got := j.decide(untouched); got != atOnce {
+		t.Errorf("the decision for a claim before the silence is %d, want %d", got, atOnce)
+	}
+	j.noteAbsent([]raw.Holder{takenBack})
+	if got := j.decide(takenBack); got != leave {
+		t.Errorf("the decision for a claim during the silence is %d, want %d", got, leave)
+	}
+	j.looked(at(13).Add(firstComeback), 4)
+	if got := j.decide(takenBack); got != whenQuiet {
+		t.Errorf("after the pause, the decision is %d, want %d", got, whenQuiet)
+	}
+}
+
 func TestAStandaloneNodeAdoptsOnlyFromItsEarlierProcesses(t *testing.T) {
 	j := judge{node: "me", perNode: true, standalone: true, of: func(string) liveness.Verdict { return liveness.Verdict{} }}
 	j.looked(time.Unix(0, 0), 2)
