@@ -176,10 +176,14 @@ func forgetBehindRebuild(o *operator) {
 	stalled.release()
 	if o.Hurried { // it dies before it can report its late upload, which leaves that to the erasure's last step
 		stalled.holdRequests(func(r request) bool { return !r.publishesRows() })
+		// Until that step, the table has erased rows, and a background audit that reports them is right.
+		returned := &accident{table: lateTable, from: time.Now(), to: time.Now().Add(patience)}
+		o.log.periods = append(o.log.periods, returned)
 		o.sleep(time.Second)
 		stalled.kill()
 		stalled.release()
 		o.insist("the erasure to end", o.reviewErasures)
+		returned.to = time.Now()
 		o.verify(running)
 	}
 	o.followRebuild(stalled)
