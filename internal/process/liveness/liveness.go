@@ -31,7 +31,7 @@ type Verdict struct {
 	// changes only after the process has been seen alive again.
 	Since time.Time
 	// Silent is when reports began to call the process failed, or zero if it has left without that. The nodes
-	// confirm a failure up to a second apart, but each has this time before any of them has its verdict.
+	// can confirm a failure about a second apart. Unless reports are delayed, this time precedes the verdict of any of them.
 	Silent time.Time
 }
 
