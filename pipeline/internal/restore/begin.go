@@ -118,17 +118,21 @@ func (s *settlement) run(ctx context.Context) error {
 	}
 	for i := range answers {
 		if a := &answers[i]; a.clashes() {
-			if err := s.resolve(ctx, a, end); err != nil {
+			if err := s.resolve(ctx, a, record.NewSpanSet(ledger.Lost...), end); err != nil {
 				return err
 			}
 		}
 	}
-	if end > s.next && !s.offerRefill(ctx, answers, end) {
-		if err := s.skipTo(ctx, end); err != nil {
+	unshown := record.Span{From: s.next, To: max(end, s.next)}
+	if end > s.next {
+		shown, offered := s.offerRefill(ctx, answers, end)
+		if offered {
+			unshown.From = max(s.next, shown)
+		} else if err := s.skipTo(ctx, end); err != nil {
 			return err
 		}
 	}
-	return s.storeMarks(ctx, answers, max(end, s.next))
+	return s.storeMarks(ctx, answers, unshown)
 }
 
 // continues reports whether the partition was written while this process was running, and has no open work. Raw is
@@ -235,10 +239,11 @@ func (s *settlement) noticeRestore(ctx context.Context, l Ledger, answers []answ
 }
 
 // offerRefill lets the source fill the offsets up to end, if it can deliver their records again and sinks show them.
-func (s *settlement) offerRefill(ctx context.Context, answers []answer, end int64) bool {
+// shown is the offset at which the rows of those sinks end.
+func (s *settlement) offerRefill(ctx context.Context, answers []answer, end int64) (shown int64, offered bool) {
 	lost := refill.Accepted(ctx)
 	if lost == nil || !s.opt.Source.Traits.Replayable {
-		return false
+		return 0, false
 	}
 	// A record that a query has filtered out may be taken for a new one, and would overwrite later ones in a replica.
 	replicas := slices.ContainsFunc(s.sinks, func(k *Sink) bool { return sinks.KeepsLatest(k.Sink) })
@@ -251,7 +256,7 @@ func (s *settlement) offerRefill(ctx context.Context, answers []answer, end int6
 		}
 	}
 	if len(witnesses) == 0 {
-		return false
+		return 0, false
 	}
 	*lost = refill.Range{End: end, Covered: covered, Lose: s.lose, IDs: func(ctx context.Context, span record.Span) ([]record.ID, error) {
 		ids, err := idsIn(s.p, witnesses...)(ctx, span)
@@ -260,7 +265,7 @@ func (s *settlement) offerRefill(ctx context.Context, answers []answer, end int6
 		}
 		return ids, err
 	}}
-	return true
+	return endOf(covered.Spans()), true
 }
 
 // lose records offsets whose records raw will not get back.
@@ -301,8 +306,9 @@ func (s *settlement) skipTo(ctx context.Context, end int64) error {
 }
 
 // storeMarks marks the sinks that have not answered, including those that are not configured at present, and
-// clears the others.
-func (s *settlement) storeMarks(ctx context.Context, answers []answer, from int64) error {
+// clears the others. New records follow unshown, which has the lost offsets whose rows no sink has shown. If the source
+// repeats their records, they count as new, so a table that has those rows must be compared from there.
+func (s *settlement) storeMarks(ctx context.Context, answers []answer, unshown record.Span) error {
 	before, err := Load(ctx, s.opt.Raw, s.p)
 	if err != nil {
 		return err
@@ -314,7 +320,7 @@ func (s *settlement) storeMarks(ctx context.Context, answers []answer, from int6
 	changes := map[string]Mark{} // the zero Mark clears one
 	for _, name := range known {
 		if _, marked := before.Unchecked[name]; s.reading && !marked && !s.configured(name) {
-			changes[name] = Mark{from, rand.Text()}
+			changes[name] = Mark{unshown.To, rand.Text()}
 		}
 	}
 	for _, a := range answers {
@@ -322,6 +328,10 @@ func (s *settlement) storeMarks(ctx context.Context, answers []answer, from int6
 		case a.answered && marked:
 			changes[a.Name] = Mark{}
 		case !a.answered && s.reading && a.mark == Mark{}:
+			from := unshown.To
+			if s.opt.Source.Traits.Replayable && a.showsRecords() {
+				from = min(unshown.From, from)
+			}
 			changes[a.Name] = Mark{from, rand.Text()}
 		}
 	}

@@ -11,8 +11,8 @@ import (
 )
 
 // resolve handles a sink that has rows at offsets which were assigned while it was unchecked. end is the first
-// offset that no sink has.
-func (s *settlement) resolve(ctx context.Context, a *answer, end int64) error {
+// offset that no sink has, and lost is that of the Ledger.
+func (s *settlement) resolve(ctx context.Context, a *answer, lost record.SpanSet, end int64) error {
 	c := Clash{Sink: a.Name, Rows: record.Span{From: a.mark.From, To: min(endOf(a.tail), s.had.To)}}
 	equal := false
 	if a.showsRecords() {
@@ -24,6 +24,9 @@ func (s *settlement) resolve(ctx context.Context, a *answer, end int64) error {
 		}
 		if c.Rows.Empty() {
 			return nil
+		}
+		if s.opt.Source.Traits.Replayable && lost.Overlaps(c.Rows) { // raw may have their records again, at later offsets
+			equal = false
 		}
 	}
 	c.Records = c.Rows

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stream-arrow/twgd/pipeline"
 )
@@ -175,6 +176,31 @@ func TestRepeatedRecordsAreNotCopiedForALateTable(t *testing.T) {
 	})
 }
 
+func TestRepeatedRecordsAreNotDoubledInATableThatFailsBeforeTheRefill(t *testing.T) {
+	onSites(t, func(s *site) {
+		s.list.replayable = true
+		s.loseFive(s.topic)
+		s.run(func() { time.Sleep(500 * time.Millisecond) }) // the table says where it ends, and the source delivers nothing yet
+		s.load(2, s.table)
+		s.load(1)
+		s.has(s.table, numbers(0, 13))
+		s.has(s.topic, numbers(0, 13))
+		s.finds(true)
+	})
+}
+
+func TestRepeatedRecordsAreNotDoubledInALateTableIfATopicShowsTheRestore(t *testing.T) {
+	onSites(t, func(s *site) {
+		s.list.replayable = true
+		s.loseFive()
+		s.load(2, s.table)
+		s.load(1)
+		s.has(s.table, numbers(0, 13))
+		s.has(s.topic, numbers(0, 10), numbers(5, 13)) // it cannot be read back
+		s.finds(true)
+	})
+}
+
 func TestPausingATableThatCannotBeReadEndsTheRefill(t *testing.T) {
 	onSites(t, func(s *site) {
 		s.list.replayable = true
@@ -221,6 +247,27 @@ func TestInterruptedCopyIsFinishedFirst_Slow(t *testing.T) {
 // TestModelOfRestores_Slow applies random restores, restarts and outages. A sink must end with each record that raw has kept
 // or that it once had, exactly once.
 func TestModelOfRestores_Slow(t *testing.T) {
+	restoreAtRandom(t, false, func(s *site, kept []int) {
+		for _, d := range []*destination{s.table, s.topic} {
+			s.has(d, slices.Compact(slices.Sorted(slices.Values(slices.Concat(kept, d.numbers)))))
+		}
+	})
+}
+
+// With a source that repeats its records, the table must end with each record once. The topic cannot be read back, so
+// it may get some twice.
+func TestModelOfRestoresWithRepeatedRecords_Slow(t *testing.T) {
+	restoreAtRandom(t, true, func(s *site, _ []int) {
+		sent := numbers(0, s.list.sent)
+		s.has(s.table, sent)
+		if got := slices.Compact(slices.Sorted(slices.Values(s.topic.numbers))); !slices.Equal(got, sent) {
+			s.Errorf("the topic has %v, want %v", got, sent)
+		}
+	})
+}
+
+// restoreAtRandom calls check at the end of each seed, with the numbers that no restore has removed from raw.
+func restoreAtRandom(t *testing.T, replayable bool, check func(s *site, kept []int)) {
 	seeds := uint64(200)
 	if testing.Short() {
 		seeds = 4
@@ -228,6 +275,7 @@ func TestModelOfRestores_Slow(t *testing.T) {
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			onSites(t, func(s *site) {
+				s.list.replayable = replayable
 				dice, all := rand.New(rand.NewPCG(seed, 0)), []*destination{s.table, s.topic}
 				var kept, saved []int
 				send := func() {
@@ -254,9 +302,7 @@ func TestModelOfRestores_Slow(t *testing.T) {
 					s.run(func() { send(); disturb(); send() })
 				}
 				s.load(0)
-				for _, d := range all {
-					s.has(d, slices.Compact(slices.Sorted(slices.Values(slices.Concat(kept, d.numbers)))))
-				}
+				check(s, kept)
 				s.finds(true)
 			})
 		})
