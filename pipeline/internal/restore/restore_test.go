@@ -33,6 +33,15 @@ func (s *site) has(d *destination, want ...[]int) {
 	}
 }
 
+// hasAtLeastOnce expects exactly these numbers, in any order and with any repeats.
+func (s *site) hasAtLeastOnce(d *destination, want []int) {
+	s.Helper()
+	got := slices.Compact(slices.Sorted(slices.Values(d.numbers)))
+	if !slices.Equal(got, want) {
+		s.Errorf("the %s has %v, want %v", d.traits.Kind, got, want)
+	}
+}
+
 func (s *site) finds(acceptGaps bool, want ...string) {
 	s.Helper()
 	if got := s.findings(acceptGaps); !slices.Equal(got, want) {
@@ -201,6 +210,23 @@ func TestRepeatedRecordsAreNotDoubledInALateTableIfATopicShowsTheRestore(t *test
 	})
 }
 
+func TestRepeatedRecordsAreNotDoubledInALateTableThatHasMoreThanAReachableOne(t *testing.T) {
+	onSites(t, func(s *site) {
+		s.list.replayable = true
+		late := s.addTable()
+		s.load(5)
+		s.backup()
+		s.load(2)
+		s.load(3, s.table)
+		s.restore()
+		s.load(2, late) // the topic shows that offsets up to 10 were used, and the table shows their records up to 7
+		s.load(1)
+		s.has(s.table, numbers(0, 13))
+		s.has(late, numbers(0, 13))
+		s.finds(true)
+	})
+}
+
 func TestPausingATableThatCannotBeReadEndsTheRefill(t *testing.T) {
 	onSites(t, func(s *site) {
 		s.list.replayable = true
@@ -260,51 +286,81 @@ func TestModelOfRestoresWithRepeatedRecords_Slow(t *testing.T) {
 	restoreAtRandom(t, true, func(s *site, _ []int) {
 		sent := numbers(0, s.list.sent)
 		s.has(s.table, sent)
-		if got := slices.Compact(slices.Sorted(slices.Values(s.topic.numbers))); !slices.Equal(got, sent) {
-			s.Errorf("the topic has %v, want %v", got, sent)
-		}
+		s.hasAtLeastOnce(s.topic, sent)
 	})
 }
 
-// restoreAtRandom calls check at the end of each seed, with the numbers that no restore has removed from raw.
-func restoreAtRandom(t *testing.T, replayable bool, check func(s *site, kept []int)) {
+// Two tables and the topic have outages at random, before and after one restore. Each table must end with each record once.
+func TestModelOfARestoreWithTwoTables_Slow(t *testing.T) {
+	forSeeds(t, func(s *site, dice *rand.Rand) {
+		s.list.replayable = true
+		second := s.addTable()
+		work := func() {
+			for range 1 + dice.IntN(3) {
+				s.disturb(dice)
+				s.run(func() { s.send(dice.IntN(9)); s.disturb(dice); s.send(dice.IntN(9)) })
+			}
+		}
+		s.load(dice.IntN(9))
+		s.backup()
+		work()
+		s.Log("restoring raw")
+		s.restore()
+		work()
+		s.load(0)
+		sent := numbers(0, s.list.sent)
+		s.has(s.table, sent)
+		s.has(second, sent)
+		s.hasAtLeastOnce(s.topic, sent)
+		s.finds(true)
+	})
+}
+
+// disturb makes each sink reachable or not, at random.
+func (s *site) disturb(dice *rand.Rand) {
+	for _, d := range s.destinations {
+		d.set(dice.IntN(2) == 0, dice.IntN(3) == 0)
+	}
+}
+
+// forSeeds runs a test on new sites for each seed.
+func forSeeds(t *testing.T, test func(*site, *rand.Rand)) {
 	seeds := uint64(200)
 	if testing.Short() {
 		seeds = 4
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			onSites(t, func(s *site) {
-				s.list.replayable = replayable
-				dice, all := rand.New(rand.NewPCG(seed, 0)), []*destination{s.table, s.topic}
-				var kept, saved []int
-				send := func() {
-					n := dice.IntN(9)
-					kept = append(kept, numbers(s.list.sent, s.list.sent+n)...)
-					s.send(n)
-				}
-				disturb := func() {
-					for _, d := range all {
-						d.set(dice.IntN(2) == 0, dice.IntN(3) == 0)
-					}
-				}
-				for step := range 8 {
-					if step == 0 || dice.IntN(6) == 0 {
-						s.load(0)
-						s.backup()
-						saved = slices.Clone(kept)
-					} else if dice.IntN(2) == 0 {
-						s.Log("restoring raw")
-						s.restore()
-						kept = slices.Clone(saved)
-					}
-					disturb()
-					s.run(func() { send(); disturb(); send() })
-				}
-				s.load(0)
-				check(s, kept)
-				s.finds(true)
-			})
+			onSites(t, func(s *site) { test(s, rand.New(rand.NewPCG(seed, 0))) })
 		})
 	}
+}
+
+// restoreAtRandom calls check at the end of each seed, with the numbers that no restore has removed from raw.
+func restoreAtRandom(t *testing.T, replayable bool, check func(s *site, kept []int)) {
+	forSeeds(t, func(s *site, dice *rand.Rand) {
+		s.list.replayable = replayable
+		var kept, saved []int
+		send := func() {
+			n := dice.IntN(9)
+			kept = append(kept, numbers(s.list.sent, s.list.sent+n)...)
+			s.send(n)
+		}
+		for step := range 8 {
+			if step == 0 || dice.IntN(6) == 0 {
+				s.load(0)
+				s.backup()
+				saved = slices.Clone(kept)
+			} else if dice.IntN(2) == 0 {
+				s.Log("restoring raw")
+				s.restore()
+				kept = slices.Clone(saved)
+			}
+			s.disturb(dice)
+			s.run(func() { send(); s.disturb(dice); send() })
+		}
+		s.load(0)
+		check(s, kept)
+		s.finds(true)
+	})
 }

@@ -173,6 +173,7 @@ type site struct {
 	stream       *pipeline.Stream // of the latest run
 	list         *list
 	table, topic *destination
+	destinations []*destination // those two, and any that a test has added
 }
 
 // onSites runs a test in fake time for both layouts of raw.
@@ -186,15 +187,26 @@ func onSites(t *testing.T, test func(*site)) {
 					Raw:        pipeline.RawConfig{To: config.Location("file://" + s.dir + "/raw"), Shared: shared, Compression: "null"},
 					Quarantine: pipeline.QuarantineConfig{To: config.Location("file://" + s.dir + "/quarantine"), Budget: 1 << 20}}
 				s.config.Source.Options = s.list
-				for _, d := range []*destination{s.table, s.topic} {
-					c := pipeline.SinkConfig{Name: d.traits.Kind, Deadline: config.Duration(10 * time.Second), Queue: 1 << 20}
-					c.Options, d.rows = d, map[int64]sinks.StoredRow{}
-					s.config.Sinks = append(s.config.Sinks, c)
-				}
+				s.addSink(s.table)
+				s.addSink(s.topic)
 				test(s)
 			})
 		})
 	}
+}
+
+// addSink adds a sink that is named after its kind.
+func (s *site) addSink(d *destination) {
+	c := pipeline.SinkConfig{Name: d.traits.Kind, Deadline: config.Duration(10 * time.Second), Queue: 1 << 20}
+	c.Options, d.rows = d, map[int64]sinks.StoredRow{}
+	s.config.Sinks, s.destinations = append(s.config.Sinks, c), append(s.destinations, d)
+}
+
+// addTable adds a second sink that can be read back.
+func (s *site) addTable() *destination {
+	d := &destination{traits: sinks.Traits{Kind: "archive"}}
+	s.addSink(d)
+	return d
 }
 
 func (s *site) must(err error) {
@@ -231,7 +243,7 @@ func (s *site) send(n int) {
 
 // load runs a node for n records, while some sinks are down.
 func (s *site) load(n int, down ...*destination) {
-	for _, d := range []*destination{s.table, s.topic} {
+	for _, d := range s.destinations {
 		d.set(slices.Contains(down, d), false)
 	}
 	s.run(func() { s.send(n) })
@@ -245,7 +257,7 @@ func (s *site) copy(from, to string) {
 func (s *site) backup()  { s.copy("raw", "backup") }
 func (s *site) restore() { s.copy("backup", "raw") }
 
-// findings returns the kinds of findings of a full audit of the table.
+// findings returns the kinds of findings of a full audit of the tables.
 func (s *site) findings(acceptGaps bool) (kinds []string) {
 	s.Helper()
 	r, err := pipeline.OpenRaw(s.Context(), s.config)
