@@ -154,10 +154,11 @@ func (f *fault) apply() {
 		n.WriteConfig()
 	}
 	args := []string{"apply", "--yes", "--stream", st.Name}
+	healingTime := 2 * *healFlag // before and after the removal of two nodes
 	for limit := between(f.dice, 2*time.Second, 20*time.Second); sleep(f.ctx, 3*time.Second); limit = min(4*limit, max(patience, *healFlag)) {
 		if nodes := f.responsiveNodes(); len(nodes) > 0 {
 			n := pick(f.dice, nodes)
-			code, printed := n.AskAndInterrupt(fleet.Interrupt{After: limit, Unless: f.healing.Load}, patience, args...)
+			code, printed := n.AskAndInterrupt(fleet.Interrupt{After: limit, Unless: f.healing.Load}, max(patience, healingTime), args...)
 			if f.judge(n, []int{exitFailed, exitRefused}, args, code, printed) == 0 {
 				f.finished.add("applies")
 				return

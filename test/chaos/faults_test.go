@@ -61,9 +61,9 @@ const (
 	database = "database"
 	catalog  = "catalog"
 	broker   = "broker"
-	editing  = "configuration"
 
 	maintenance = "maintenance of " // a stream, by an erasure, a rebuild, an apply or a copy; or a table of the source
+	editing     = maintenance + "the configuration"
 )
 
 // fault is one draw from faultKinds. Its dice depend only on the seed and the number of the draw.

@@ -235,7 +235,7 @@ func (s *soak) exercise() {
 // finished all work without a command.
 func (s *soak) heal(stopProducing func()) (healed bool) {
 	deadline := time.Now().Add(*healFlag)
-	// Erasures and rebuilds go on while the nodes are removed.
+	// Erasures, rebuilds and applies go on while the nodes are removed.
 	if !s.await("the faults to end", deadline, func() (string, bool) {
 		busy := slices.DeleteFunc(s.taken(), func(name string) bool { return strings.HasPrefix(name, maintenance) })
 		return fmt.Sprintf("still busy: %q", busy), len(busy) == 0
@@ -265,7 +265,7 @@ func (s *soak) heal(stopProducing func()) (healed bool) {
 			return "no node accepts them", false
 		}
 	}) && s.await("the cluster to settle", deadline, s.clusterSettled) &&
-		s.await("erasures, rebuilds and copies to end", deadline, func() (string, bool) {
+		s.await("erasures, rebuilds, applies and copies to end", deadline, func() (string, bool) {
 			busy := s.taken()
 			return fmt.Sprintf("still busy: %q", busy), len(busy) == 0
 		}) &&
