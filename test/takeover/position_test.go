@@ -18,11 +18,12 @@ import (
 
 // The connector commits its group when a task announces files, and the table only when all tasks have answered or the
 // commit has timed out. One task is idle here, so the test has until that timeout to stop the connector in between.
+//
+// Nothing here runs in parallel. A standalone worker takes two locks in reverse order when it resumes a connector, so it
+// can deadlock if another connector is changed at that moment.
 func TestUncommittedFilesAreRefusedUntilTheConnectorCommitsThem(t *testing.T) {
-	t.Parallel()
 	needConnect(t)
 	t.Run("after a commit", func(t *testing.T) {
-		t.Parallel()
 		l := startLoad(t, "behind", suite.Topic(t, 3, nil).Name)
 		l.send(0, 1, 2)
 		l.awaitRows(l.table, 3)
@@ -33,7 +34,6 @@ func TestUncommittedFilesAreRefusedUntilTheConnectorCommitsThem(t *testing.T) {
 		l.followRemedy(twgd, 3)
 	})
 	t.Run("before the first commit", func(t *testing.T) {
-		t.Parallel()
 		l := startLoad(t, "uncommitted", suite.TopicNamed(t, "control-iceberg", 1, nil).Name)
 		l.send(0, 1, 2, 3, 4, 5)
 		l.stopBeforeTableCommit(0)
