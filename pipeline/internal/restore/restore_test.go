@@ -290,8 +290,9 @@ func TestModelOfRestoresWithRepeatedRecords_Slow(t *testing.T) {
 	})
 }
 
-// Two tables and the topic have outages at random, before and after one restore. Each table must end with each record once.
-func TestModelOfARestoreWithTwoTables_Slow(t *testing.T) {
+// Two tables and the topic have outages at random. As the manual requires, the second restore uses a backup that was taken
+// after the sinks had caught up with the first. Each table must end with each record once.
+func TestModelOfRestoresWithTwoTables_Slow(t *testing.T) {
 	forSeeds(t, func(s *site, dice *rand.Rand) {
 		s.list.replayable = true
 		second := s.addTable()
@@ -302,12 +303,14 @@ func TestModelOfARestoreWithTwoTables_Slow(t *testing.T) {
 			}
 		}
 		s.load(dice.IntN(9))
-		s.backup()
-		work()
-		s.Log("restoring raw")
-		s.restore()
-		work()
-		s.load(0)
+		for range 2 {
+			s.backup()
+			work()
+			s.Log("restoring raw")
+			s.restore()
+			work()
+			s.load(0)
+		}
 		sent := numbers(0, s.list.sent)
 		s.has(s.table, sent)
 		s.has(second, sent)
