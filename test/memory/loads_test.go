@@ -101,24 +101,13 @@ func TestHugeRecords(t *testing.T) {
 	b := produce(t, topic, 12, randomDocuments(30_000_000), kgo.ProducerBatchMaxBytes(40_000_000), kgo.MaxBufferedRecords(1))
 	newLoad(t, b, 1, 1, documentColumns).run().wantRows(b.records, documentIntact)
 
-	// Every run must stay within this limit. The room below it is judged by the best of three runs, because a collection
-	// that ends late adds a whole record to the peak.
 	t.Setenv("GOMEMLIMIT", "460MiB")
-	var peaks []int64 // in MiB
-	for attempt := range 3 {
-		l := newLoad(t, b, 1, 1, documentColumns)
-		l.streams[0].Source.Kafka.Group += fmt.Sprint("-again", attempt)
-		l.run().wantRows(b.records, documentIntact)
-		peak := l.peak >> 20
-		if peak >= 460 {
-			t.Fatalf("with GOMEMLIMIT=460MiB, the peak RSS is %d MiB", peak)
-		}
-		if peak < 440 {
-			return
-		}
-		peaks = append(peaks, peak)
+	l := newLoad(t, b, 1, 1, documentColumns)
+	l.streams[0].Source.Kafka.Group += "-again"
+	l.run().wantRows(b.records, documentIntact)
+	if l.peak >= 450<<20 {
+		t.Errorf("with GOMEMLIMIT=460MiB, the peak RSS is %d MiB, want less than 450", l.peak>>20)
 	}
-	t.Errorf("with GOMEMLIMIT=460MiB, the peaks of RSS are %v MiB, want one below 440", peaks)
 }
 
 // Columns are inferred, and each of 200,000 records has a new key.
