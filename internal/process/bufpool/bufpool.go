@@ -4,6 +4,8 @@ package bufpool
 
 import (
 	"math/bits"
+	"runtime"
+	"runtime/metrics"
 	"sync"
 )
 
@@ -25,14 +27,27 @@ func class(n int) (index, capacity int) {
 // Get returns an empty buffer with a capacity of at least n bytes. Above 256 bytes, the capacity
 // exceeds n by at most a quarter.
 func Get(n int) *[]byte {
-	if n <= Largest {
-		var index int
-		index, n = class(n)
-		if b, ok := pools[index].Get().(*[]byte); ok {
-			return b
-		}
+	if n > Largest {
+		makeRoom(n)
+		return new(make([]byte, 0, n))
 	}
-	return new(make([]byte, 0, n))
+	index, capacity := class(n)
+	if b, ok := pools[index].Get().(*[]byte); ok {
+		return b
+	}
+	return new(make([]byte, 0, capacity))
+}
+
+// makeRoom collects garbage if n more bytes would exceed the runtime's memory limit. The runtime would
+// allocate first and collect concurrently, so the copies of large records could exceed the limit by several buffers.
+func makeRoom(n int) {
+	s := []metrics.Sample{{Name: "/gc/gomemlimit:bytes"}, {Name: "/memory/classes/total:bytes"},
+		{Name: "/memory/classes/heap/released:bytes"}, {Name: "/memory/classes/heap/free:bytes"}}
+	metrics.Read(s)
+	limit, total, released, free := s[0].Value.Uint64(), s[1].Value.Uint64(), s[2].Value.Uint64(), s[3].Value.Uint64()
+	if total-released-free+uint64(n) > limit {
+		runtime.GC()
+	}
 }
 
 // Put makes a buffer available for reuse. The caller must not use it afterwards. Put ignores nil.
