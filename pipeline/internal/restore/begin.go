@@ -330,7 +330,7 @@ func (s *settlement) storeMarks(ctx context.Context, answers []answer, unshown r
 		case !a.answered && s.reading && a.mark == Mark{}:
 			from := unshown.To
 			if s.opt.Source.Traits.Replayable && a.showsRecords() {
-				from = min(unshown.From, from)
+				from = unshown.From
 			}
 			changes[a.Name] = Mark{from, rand.Text()}
 		}

@@ -10,8 +10,8 @@ import (
 	"github.com/stream-arrow/twgd/internal/record"
 )
 
-// resolve handles a sink that has rows at offsets which were assigned while it was unchecked. end is the first
-// offset that no sink has, and lost is that of the Ledger.
+// resolve handles a sink that has rows at offsets which were assigned while it was unchecked. lost holds the
+// offsets whose records raw has lost in a restore, and end is the first offset that no sink has.
 func (s *settlement) resolve(ctx context.Context, a *answer, lost record.SpanSet, end int64) error {
 	c := Clash{Sink: a.Name, Rows: record.Span{From: a.mark.From, To: min(endOf(a.tail), s.had.To)}}
 	equal := false

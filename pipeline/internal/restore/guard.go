@@ -130,7 +130,8 @@ func (g *Guard) warn(p record.Partition, sink string, end int64) {
 		return
 	}
 	g.opt.Log.Warn("raw has gone back, as after a restore from a backup; the sinks keep their rows. "+
-		"Once they have caught up, repeat every `twgd forget` that was requested after the backup",
+		"Once they have caught up, repeat every `twgd forget` that was requested after the backup. Then take a new backup. "+
+		"If this backup is restored again, a sink that was unreachable can miss records or get them twice",
 		"partition", p.String(), "sink", sink, "sink_end", end, "event", true)
 }
 
