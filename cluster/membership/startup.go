@@ -200,7 +200,7 @@ func (v *StartView) recoverOnly() (Action, bool) {
 	if !v.Recovery || v.Leading || l == nil || l.Role != None || l.NameAlive != "" || v.Departure.Intent != members.Stays {
 		return no()
 	}
-	return Action{Kind: Park, Text: "a recovery node does not vote: " + l.ID + " is the leader"}, true
+	return Action{Kind: Park, Text: "a recovery node does not vote: " + members.NameOf(l.ID) + " is the leader"}, true
 }
 
 // place follows the role that the leader gives this node.
@@ -212,7 +212,7 @@ func (v *StartView) place() (Action, bool) {
 	case l == nil:
 		return no()
 	case l.Role != None:
-		return Action{Kind: Serve, Text: l.ID + " is the leader"}, v.Departure.Intent == members.Stays
+		return Action{Kind: Serve, Text: members.NameOf(l.ID) + " is the leader"}, v.Departure.Intent == members.Stays
 	case l.NameAlive != "":
 		return v.stayOut()
 	}
@@ -222,9 +222,9 @@ func (v *StartView) place() (Action, bool) {
 // whyNoRole describes a node that the leader answers and has given no role.
 func (v *StartView) whyNoRole() string {
 	if v.Leader.Stuck {
-		return "waiting: " + v.Leader.ID + " cannot reach this node's advertised address"
+		return "waiting: " + members.NameOf(v.Leader.ID) + " cannot reach this node's advertised address"
 	}
-	return "not a voter: " + v.Leader.ID + " is the leader and will promote this node when needed"
+	return "not a voter: " + members.NameOf(v.Leader.ID) + " is the leader and will promote this node when needed"
 }
 
 func (v *StartView) stayOut() (Action, bool) {
