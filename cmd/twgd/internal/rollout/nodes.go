@@ -85,12 +85,21 @@ func (s *Stream) await(ctx context.Context, o order) error {
 			}
 		}
 		if len(awaited) == 0 {
+			s.withdrawNotes(o)
 			return nil
 		}
 		s.tell(fmt.Sprintf("waiting for %s to %s; a process that was killed or is silent is left out after %v", strings.Join(awaited, ", "), o.what, s.store.AnswerTime()))
 		if err := retry.Sleep(ctx, pause); err != nil {
 			return err
 		}
+	}
+}
+
+// withdrawNotes removes the notes about nodes that have followed an order after all: late, or in a later process.
+func (s *Stream) withdrawNotes(o order) {
+	for _, p := range s.present {
+		missed := s.withName(o.missedBy(p.Node))
+		s.Notes = slices.DeleteFunc(s.Notes, func(note string) bool { return note == missed })
 	}
 }
 
@@ -127,21 +136,12 @@ func (s *Stream) Call(ctx context.Context, check func(control.Presence) error) e
 	if len(s.absent) == 0 || time.Since(call.stored) >= s.store.AnswerTime() { // each node has had the full time to answer
 		return nil
 	}
-	skipped := maps.Clone(s.absent)
 	if err := s.Restart(ctx); err != nil {
 		return err
 	}
 	call.stored = time.Now()
 	call.silent = nil
-	if err := s.checkAnswers(ctx, call, check); err != nil {
-		return err
-	}
-	for _, p := range s.present {
-		if skipped[p.ID] > 0 {
-			s.Notes = slices.DeleteFunc(s.Notes, func(note string) bool { return note == s.withName(call.missedBy(p.Node)) })
-		}
-	}
-	return nil
+	return s.checkAnswers(ctx, call, check)
 }
 
 // checkAnswers awaits an order, and refuses if check fails for a node that has followed it.

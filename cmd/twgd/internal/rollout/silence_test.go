@@ -20,6 +20,7 @@ import (
 // member is a node that runs a stream with a real session, and restarts it when the control log says so.
 type member struct {
 	t       *testing.T
+	id      string // of the process
 	store   control.Store
 	files   control.Files
 	restart context.CancelFunc
@@ -32,9 +33,9 @@ func (m *member) Restart()                    { m.restart() }
 func (m *member) Restarting() bool            { return true }
 func (m *member) Execute(control.State) error { return nil }
 
-// join opens a run of the stream as the process a~1.
+// join opens a run of the stream on the node a.
 func (m *member) join() *control.Session {
-	session, err := control.Join(m.t.Context(), control.Options{Store: m.store, Host: m, Node: "a", ID: "a~1", Shared: true, Clustered: true,
+	session, err := control.Join(m.t.Context(), control.Options{Store: m.store, Host: m, Node: "a", ID: m.id, Shared: true, Clustered: true,
 		Changed: func(context.Context) {}, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		m.t.Error(err)
@@ -56,7 +57,7 @@ func (m *member) run() {
 }
 
 func newMember(t *testing.T, stream, release string) *member {
-	return &member{t: t, store: control.Store{Bucket: storetest.NewFaultBucket(), Stream: stream},
+	return &member{t: t, id: "a~1", store: control.Store{Bucket: storetest.NewFaultBucket(), Stream: stream},
 		files: control.Files{Release: release, Sections: map[string]string{"tables": "new"}}}
 }
 
@@ -105,6 +106,24 @@ func TestEarlierSilenceShortensTheWaitForAnAnswerButNotTheFence(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAReplacedProcessIsFencedWithoutANoteAboutItsNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		former := newMember(t, "s", "1.0")
+		killed := former.join()
+		successor := *former
+		successor.id = "a~2"
+		successor.run()
+		synctest.Wait()
+		s := former.missedFor(5 * time.Minute)
+		if _, err := callAndRestart(t, s); err != nil || len(s.Notes) > 0 {
+			t.Errorf("got the notes %q and the error %v", s.Notes, err)
+		}
+		if _, err := killed.Enter(t.Context(), "lake"); !errors.Is(err, control.ErrFenced) {
+			t.Errorf("a commit of the former process gets %v, want %v", err, control.ErrFenced)
+		}
+	})
 }
 
 func TestANodeThatIsSuspendedJustAfterOpeningItsNewRunIsFenced(t *testing.T) {
