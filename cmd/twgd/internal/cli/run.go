@@ -25,14 +25,15 @@ func (prog *Program) runCommand() *cobra.Command {
 			"With --once, it loads what the sources have now, waits for the sinks, does the maintenance that is due, and exits.\n" +
 			"It exits with code 1 if a source or sink is blocked for ten seconds or unavailable for a minute, if it loaded nothing of\n" +
 			"what was there, if a sink has none of its rows, or if maintenance failed. With --strict, it exits with code 3 if this run\n" +
-			"rejected a record, skipped input, merged rows or misfitted a value, or if a query names a field that no record has had.",
+			"rejected a record, skipped input, merged rows or misfitted a value, if a query names a field that no record has had, or if\n" +
+			"a table is known to be damaged or has another finding. To inspect the tables, run `twgd wait` or `twgd audit` afterwards.",
 		Example: "  twgd run -c /etc/twgd/twgd.yaml\n  twgd run -c load.yaml --once",
 		Args:    usage(cobra.NoArgs),
 	}
 	file := configFlag(cmd)
 	found := cmd.Flags().Bool("found", false, "create the cluster even if nodes in cluster.join are unreachable; they must have no cluster state")
 	once := cmd.Flags().Bool("once", false, "load what the sources have now, then exit")
-	strict := cmd.Flags().Bool("strict", false, "with --once, exit with code 3 if this run rejected a record, skipped input, merged rows of a replica, misfitted a value or lacked a field that a query names")
+	strict := cmd.Flags().Bool("strict", false, "with --once, exit with code 3 if this run rejected a record, skipped input, merged rows of a replica, misfitted a value or lacked a field that a query names, or if a table has a finding")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if *strict && !*once {
 			return exit.With(exit.Usage, errors.New("--strict needs --once; for a running node, use `twgd audit --values --strict`"))
