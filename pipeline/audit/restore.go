@@ -132,7 +132,7 @@ func restoreGaps(f *PartitionFacts) (gaps []Gap) {
 	return gaps
 }
 
-// restores reports sinks that no node has compared with raw yet, and what an operator must do after a restore.
+// restores reports sinks that no node has compared with raw yet, what an operator must do after a restore, and which rows the audit leaves out.
 func (j *judge) restores() {
 	for _, f := range j.facts.Partitions {
 		for i, h := range f.Sinks {
@@ -145,6 +145,9 @@ func (j *judge) restores() {
 	if j.facts.restored > 0 {
 		j.note("raw went back to an earlier state before %s, and lost the forget requests between its backup and then; repeat those, unless you have. See docs/production/backup.md",
 			time.UnixMilli(j.facts.restored).UTC().Format(time.RFC3339))
+	}
+	if slices.ContainsFunc(j.facts.Partitions, func(f PartitionFacts) bool { return f.restore.OrphanedEnd() > 0 }) {
+		j.note("not checked: whether the sinks still have their rows at the offsets that raw lost in a restore; a repair or rebuild does not write those rows again")
 	}
 }
 
