@@ -13,7 +13,7 @@ import (
 	"github.com/stream-arrow/twgd/sinks"
 )
 
-// rowTracer lets the sinks' rows stand in for expired records, in the search for the earlier records of erased keys.
+// rowTracer lets the sinks' rows stand in for expired and lost records, in the search for the earlier records of erased keys.
 type rowTracer struct {
 	*Worker
 	// unchecked is set if a sink could not be read, or if no sink shows the key of some row.
@@ -23,18 +23,29 @@ type rowTracer struct {
 // read is replaced.Search.ReadOlder. An unavailable sink is no error, because it must not delay the erasure from raw.
 func (t *rowTracer) read(ctx context.Context, key replaced.Key, p record.Partition, span record.Span, visit func(replaced.Write)) error {
 	head, err := t.opt.Raw.Head(ctx, p)
-	span.To = min(span.To, head.Genesis)
-	if err != nil || span.Empty() {
+	if err != nil {
 		return err
 	}
 	ledger, err := restore.Load(ctx, t.opt.Raw, p)
 	if err != nil {
 		return err
 	}
-	if ledger.OrphanedEnd() > 0 || key.IdentifyRow == nil { // after a restore, sinks can have different records at one offset
-		t.unchecked = true
-		return nil
+	notInRaw := record.NewSpanSet(ledger.Lost...)
+	notInRaw.Add(record.Span{To: head.Genesis})
+	for _, part := range notInRaw.Within(span).Spans() {
+		if len(ledger.Clashes) > 0 || key.IdentifyRow == nil { // after a clash, sinks can have different records at one offset
+			t.unchecked = true
+			return nil
+		}
+		if err := t.readRows(ctx, key, p, part, visit); err != nil {
+			return err
+		}
 	}
+	return nil
+}
+
+// readRows visits the rows at some offsets, from the first sink that shows their key.
+func (t *rowTracer) readRows(ctx context.Context, key replaced.Key, p record.Partition, span record.Span, visit func(replaced.Write)) error {
 	var identified, unidentified record.SpanSet
 	identify := func(s Sink, offsets record.SpanSet, trusts func(sinks.StoredRow) bool) {
 		if s.Rows == nil || offsets.Len() == 0 {

@@ -32,10 +32,10 @@ type Rows struct {
 // have been computed.
 type sourceOf = func(offset int64, column string) (field string, certain bool)
 
-// searchesRows reports whether Worker.searchRows applies. After a restore of raw, sinks can have different records at
-// one offset.
+// searchesRows reports whether Worker.searchRows applies. If a sink was unreachable during a restore of raw, sinks can
+// have different records at one offset.
 func (w *Worker) searchesRows(m *matcher, is *Progress, ledger restore.Ledger) bool {
-	return is.Older > 0 && m.needsRecords() && m.file == "" && ledger.OrphanedEnd() == 0 &&
+	return is.Older > 0 && m.needsRecords() && m.file == "" && len(ledger.Clashes) == 0 &&
 		slices.ContainsFunc(w.opt.Sinks, func(s Sink) bool { return s.Rows != nil })
 }
 
@@ -54,6 +54,7 @@ func only(offset int64) record.Span { return record.Span{From: offset, To: offse
 // olderRows is the result of a search of all sinks.
 type olderRows struct {
 	span               record.Span         // shrinks if it has more matches than a batch
+	inRaw              record.SpanSet      // is left out of span, because the search of raw decides about it
 	matches            map[int64]record.ID // the id is zero if no row has shown it
 	decided, undecided map[string]spanList // the offsets of the rows, by sink
 	rekeyed            string              // see Totals.Rekeyed
@@ -94,8 +95,12 @@ func (o *olderRows) report(p record.Partition, t *Totals) {
 
 // searchRows finds the next batch of matching rows from is.NextRow on, and advances that.
 func (w *Worker) searchRows(ctx context.Context, m *matcher, p record.Partition, is *Progress) (*olderRows, error) {
-	o := &olderRows{span: record.Span{From: is.NextRow, To: is.Older}, matches: map[int64]record.ID{}, decided: map[string]spanList{}, undecided: map[string]spanList{},
-		foreign: foreignMatches{}}
+	inRaw, err := w.keptBeforeLost(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	o := &olderRows{span: record.Span{From: is.NextRow, To: is.Older}, inRaw: inRaw, matches: map[int64]record.ID{},
+		decided: map[string]spanList{}, undecided: map[string]spanList{}, foreign: foreignMatches{}}
 	seen := map[string]bool{}
 	for _, s := range w.opt.Sinks {
 		if s.Rows == nil {
@@ -120,7 +125,7 @@ func (w *Worker) searchRowsOf(ctx context.Context, s Sink, m *matcher, p record.
 		return err
 	}
 	var decided, undecided spanList
-	for row, err := range s.Rows.ReadRows(ctx, p, record.NewSpanSet(m.narrow(p, o.span))) {
+	for row, err := range s.Rows.ReadRows(ctx, p, record.NewSpanSet(m.narrow(p, o.span)).Difference(o.inRaw)) {
 		if err != nil {
 			return err
 		}

@@ -41,3 +41,18 @@ func (w *Worker) endSearch(ctx context.Context, r *job, p record.Partition, is *
 	}
 	return true, nil
 }
+
+// keptBeforeLost returns the offsets that raw has, although they precede offsets that it has lost in a restore.
+// Progress.Older includes them.
+func (w *Worker) keptBeforeLost(ctx context.Context, p record.Partition) (record.SpanSet, error) {
+	ledger, err := restore.Load(ctx, w.opt.Raw, p)
+	if err != nil || len(ledger.Lost) == 0 {
+		return record.SpanSet{}, err
+	}
+	head, err := w.opt.Raw.Head(ctx, p)
+	if err != nil || head.Genesis >= ledger.OrphanedEnd() {
+		return record.SpanSet{}, err
+	}
+	before := record.NewSpanSet(record.Span{From: head.Genesis, To: ledger.OrphanedEnd()})
+	return before.Difference(record.NewSpanSet(ledger.Lost...)), nil
+}

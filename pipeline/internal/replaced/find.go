@@ -34,7 +34,7 @@ type Search struct {
 	Erased     map[record.Partition]record.SpanSet
 	Rejected   map[record.Partition]record.SpanSet // these records have replaced nothing
 	Read       func(context.Context, record.Partition, record.Span, func(*record.Record) error) error
-	// ReadOlder, if set, visits the records that have expired from raw, in any order and at least once.
+	// ReadOlder, if set, visits the records that raw no longer has, in any order and at least once.
 	ReadOlder func(context.Context, Key, record.Partition, record.Span, func(Write)) error
 
 	// Unordered is set by Find if an erased record without a timestamp has the key of a kept one in another partition.

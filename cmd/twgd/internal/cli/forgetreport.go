@@ -287,7 +287,8 @@ func noValuesText(all []forget.Unsearched, sole bool) string {
 		parts = append(parts, fmt.Sprintf("sink %s has %s%s in %s", sink, plural.Count(rows, "row"), older, place))
 	}
 	return strings.Join(parts, ", and ") + ", which --where and --file cannot search, because no sink has the field unchanged in these rows; " +
-		"check the spelling of the field, and otherwise select them by key or remove them manually. --where also works on any column that a sink stores unchanged"
+		"check the spelling of the field, and otherwise select them by key or remove them manually. --where also works on any column that a sink stores unchanged, " +
+		"except after a restore of raw during which a sink was unreachable"
 }
 
 // unsearchedText describes any cause except forget.NoValues.

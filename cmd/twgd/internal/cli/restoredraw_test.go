@@ -195,7 +195,7 @@ func TestRowsThatRawHasLostSurviveARebuildAndCanBeErased_Slow(t *testing.T) {
 				l.has("0 1 2 10 11 12 20 21", appendSinks...)
 				l.has("20 21 12", "latest")
 				l.wants(exit.Audit, []string{"gap: ", "raw was restored"}, "audit", "-c", l.file)
-				l.ok("audit", "--end-to-end", "--accept-gaps")
+				l.wants(exit.Done, []string{"not checked: whether the sinks still have their rows"}, "audit", "--end-to-end", "--accept-gaps", "-c", l.file)
 			}
 			stop := l.start(l.file)
 			l.ok("forget", "--key", "2", "--yes")
@@ -204,6 +204,49 @@ func TestRowsThatRawHasLostSurviveARebuildAndCanBeErased_Slow(t *testing.T) {
 			l.has("20 21", "latest")
 		})
 	}
+}
+
+func TestForgetByValueErasesRowsThatRawHasLost_Slow(t *testing.T) {
+	l := newRestoreLab(t, false)
+	l.loseThree()
+	l.must(os.Remove(filepath.Join(l.dir, "in", "c.ndjson")))
+	l.load("d", 20, 22)
+	// Raw has the record with the id 1, and only the sinks have the one with the id 12.
+	l.wants(exit.Done, []string{"1 record would be removed", "lake 0"}, "forget", "--where", "id=1", "-c", l.file)
+	l.wants(exit.Done, []string{"0 records would be removed", "lake 1"}, "forget", "--where", "id=12", "-c", l.file)
+	stop := l.start(l.file)
+	l.ok("forget", "--where", "k=1", "--yes")
+	stop()
+	l.has("0 2 10 12 20", appendSinks...)
+	l.has("20 12", "latest")
+	l.ok("audit", "--values", "--accept-gaps")
+}
+
+func TestErasingALostRecordByValueKeepsTheEarlierRecordOfItsKeyOutOfReplicas_Slow(t *testing.T) {
+	l := newRestoreLab(t, false)
+	l.loseThree()
+	l.must(os.Remove(filepath.Join(l.dir, "in", "c.ndjson")))
+	l.load("d", 20, 22)
+	stop := l.start(l.file)
+	l.wants(exit.Done, []string{"1 earlier record"}, "forget", "--where", "id=12", "--yes", "-c", l.file) // it has replaced the id 2
+	stop()
+	l.has("0 1 2 10 11 20 21", appendSinks...)
+	l.has("20 21", "latest")
+	l.ok("audit", "--values", "--accept-gaps")
+	l.ok("sink", "rebuild", "orders/latest")
+	l.has("20 21", "latest")
+}
+
+func TestForgetByValueReportsTheRowsOfASinkThatWasUnreachableAtARestore_Slow(t *testing.T) {
+	l := newRestoreLab(t, false)
+	l.loseThree()
+	l.must(os.Remove(filepath.Join(l.dir, "in", "c.ndjson")))
+	l.add("d", 20, 22)
+	stop, reconnect := l.startWithoutSinks("d")
+	stop()
+	reconnect()
+	l.ok("run", "--once")
+	l.wants(exit.Audit, []string{"cannot search", "a sink was unreachable"}, "forget", "--where", "id=12", "-c", l.file)
 }
 
 func TestForgetSearchesTheRowsOfASinkThatIsCheckedLater_Slow(t *testing.T) {
