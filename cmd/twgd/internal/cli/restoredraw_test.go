@@ -89,6 +89,12 @@ func (l *restoreLab) loseThree() {
 	l.replace("raw", "backup")
 }
 
+// loseThreeForGood is loseThree with a files source that can no longer repeat the lost records.
+func (l *restoreLab) loseThreeForGood() {
+	l.loseThree()
+	l.must(os.Remove(filepath.Join(l.dir, "in", "c.ndjson")))
+}
+
 // startWithoutSinks makes all sinks unreachable, starts a node, and waits until raw has a file.
 func (l *restoreLab) startWithoutSinks(file string) (stop, reconnect func()) {
 	all := append(appendSinks, "latest")
@@ -181,8 +187,7 @@ func TestRowsThatRawHasLostSurviveARebuildAndCanBeErased_Slow(t *testing.T) {
 	for _, late := range []bool{false, true} {
 		t.Run(fmt.Sprint("late=", late), func(t *testing.T) {
 			l := newRestoreLab(t, false)
-			l.loseThree()
-			l.must(os.Remove(filepath.Join(l.dir, "in", "c.ndjson")))
+			l.loseThreeForGood()
 			l.add("d", 20, 22)
 			if late {
 				stop, reconnect := l.startWithoutSinks("d")
@@ -208,8 +213,7 @@ func TestRowsThatRawHasLostSurviveARebuildAndCanBeErased_Slow(t *testing.T) {
 
 func TestForgetByValueErasesRowsThatRawHasLost_Slow(t *testing.T) {
 	l := newRestoreLab(t, false)
-	l.loseThree()
-	l.must(os.Remove(filepath.Join(l.dir, "in", "c.ndjson")))
+	l.loseThreeForGood()
 	l.load("d", 20, 22)
 	// Raw has the record with the id 1, and only the sinks have the one with the id 12.
 	l.wants(exit.Done, []string{"1 record would be removed", "lake 0"}, "forget", "--where", "id=1", "-c", l.file)
@@ -224,8 +228,7 @@ func TestForgetByValueErasesRowsThatRawHasLost_Slow(t *testing.T) {
 
 func TestErasingALostRecordByValueKeepsTheEarlierRecordOfItsKeyOutOfReplicas_Slow(t *testing.T) {
 	l := newRestoreLab(t, false)
-	l.loseThree()
-	l.must(os.Remove(filepath.Join(l.dir, "in", "c.ndjson")))
+	l.loseThreeForGood()
 	l.load("d", 20, 22)
 	stop := l.start(l.file)
 	l.wants(exit.Done, []string{"1 earlier record"}, "forget", "--where", "id=12", "--yes", "-c", l.file) // it has replaced the id 2
@@ -239,8 +242,7 @@ func TestErasingALostRecordByValueKeepsTheEarlierRecordOfItsKeyOutOfReplicas_Slo
 
 func TestForgetByValueReportsTheRowsOfASinkThatWasUnreachableAtARestore_Slow(t *testing.T) {
 	l := newRestoreLab(t, false)
-	l.loseThree()
-	l.must(os.Remove(filepath.Join(l.dir, "in", "c.ndjson")))
+	l.loseThreeForGood()
 	l.add("d", 20, 22)
 	stop, reconnect := l.startWithoutSinks("d")
 	stop()
