@@ -95,7 +95,11 @@ func (o *olderRows) report(p record.Partition, t *Totals) {
 
 // searchRows finds the next batch of matching rows from is.NextRow on, and advances that.
 func (w *Worker) searchRows(ctx context.Context, m *matcher, p record.Partition, is *Progress) (*olderRows, error) {
-	inRaw, err := w.keptBeforeLost(ctx, p)
+	ledger, err := restore.Load(ctx, w.opt.Raw, p)
+	if err != nil {
+		return nil, err
+	}
+	inRaw, err := w.keptBeforeLost(ctx, p, ledger)
 	if err != nil {
 		return nil, err
 	}
@@ -112,6 +116,11 @@ func (w *Worker) searchRows(ctx context.Context, m *matcher, p record.Partition,
 	}
 	o.limit(w.opt.Batch)
 	o.setAsideForeign(p, m, &is.Totals)
+	clashes, err := w.findClashes(ctx, p, o.offsets().Intersection(record.NewSpanSet(ledger.Lost...)))
+	if err != nil {
+		return nil, err
+	}
+	o.setAsideClashes(p, clashes, &is.Totals)
 	o.report(p, &is.Totals)
 	is.NextRow = o.span.To
 	is.Rekeyed = cmp.Or(is.Rekeyed, o.rekeyed)

@@ -1,7 +1,9 @@
 package forget
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -44,10 +46,9 @@ func (w *Worker) endSearch(ctx context.Context, r *job, p record.Partition, is *
 
 // keptBeforeLost returns the offsets that raw has, although they precede offsets that it has lost in a restore.
 // Progress.Older includes them.
-func (w *Worker) keptBeforeLost(ctx context.Context, p record.Partition) (record.SpanSet, error) {
-	ledger, err := restore.Load(ctx, w.opt.Raw, p)
-	if err != nil || len(ledger.Lost) == 0 {
-		return record.SpanSet{}, err
+func (w *Worker) keptBeforeLost(ctx context.Context, p record.Partition, ledger restore.Ledger) (record.SpanSet, error) {
+	if len(ledger.Lost) == 0 {
+		return record.SpanSet{}, nil
 	}
 	head, err := w.opt.Raw.Head(ctx, p)
 	if err != nil || head.Genesis >= ledger.OrphanedEnd() {
@@ -55,4 +56,39 @@ func (w *Worker) keptBeforeLost(ctx context.Context, p record.Partition) (record
 	}
 	before := record.NewSpanSet(record.Span{From: head.Genesis, To: ledger.OrphanedEnd()})
 	return before.Difference(record.NewSpanSet(ledger.Lost...)), nil
+}
+
+// findClashes returns those of some lost offsets at which rows have the ids of different records. The ledger does not
+// list every clash, because it is part of raw, and so goes back with a further restore.
+func (w *Worker) findClashes(ctx context.Context, p record.Partition, offsets record.SpanSet) (record.SpanSet, error) {
+	first := map[int64]record.ID{}
+	var clashes spanList
+	for _, s := range w.opt.Sinks {
+		if s.Rows == nil {
+			continue
+		}
+		records, err := s.recordsAt(ctx, p, offsets, nil)
+		if err != nil {
+			return record.SpanSet{}, err
+		}
+		for _, r := range records {
+			first[r.Offset] = cmp.Or(first[r.Offset], r.ID)
+			if r.ID != (record.ID{}) && r.ID != first[r.Offset] {
+				clashes.add(r.Offset)
+			}
+		}
+	}
+	return clashes.set(), nil
+}
+
+// setAsideClashes reports the matching rows at some offsets, and keeps them out of the matches. A file sink erases by
+// offset, so it would otherwise lose the row of another record.
+func (o *olderRows) setAsideClashes(p record.Partition, clashes record.SpanSet, t *Totals) {
+	maps.DeleteFunc(o.matches, func(offset int64, _ record.ID) bool { return clashes.Overlaps(only(offset)) })
+	for _, sink := range slices.Sorted(maps.Keys(o.foreign)) {
+		left := o.foreign[sink].matching.all().Intersection(clashes)
+		if left.Len() > 0 {
+			t.skip(Unsearched{Sink: sink, Partition: p.String(), Offsets: hull(left), Cause: RestoredRaw, Count: left.Len()})
+		}
+	}
 }

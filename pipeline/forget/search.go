@@ -289,13 +289,17 @@ func (s Sink) searchOlder(ctx context.Context, p record.Partition, m *matcher, i
 		return &sinkError{s.Name, err}
 	}
 	is.Unsearched = slices.DeleteFunc(is.Unsearched, func(u Unsearched) bool {
-		return u.Sink == s.Name && (u.Cause == NoColumns || u.Cause == NoValues && !wasRead)
+		return u.Sink == s.Name && (u.Cause == NoColumns || !wasRead && (u.Cause == NoValues || u.Cause == RestoredRaw))
 	})
 	if wasRead {
 		got.Rows = 0
 	}
 	if m.needsRecords() && got.Rows > 0 {
-		is.skip(Unsearched{Sink: s.Name, Partition: p.String(), Offsets: record.Span{To: is.Older}, Cause: NoValues, Count: got.Rows})
+		left := Unsearched{Sink: s.Name, Partition: p.String(), Offsets: record.Span{To: is.Older}, Cause: NoValues, Count: got.Rows}
+		if s.Rows != nil && m.file == "" { // only a clash keeps searchRows from reading this sink
+			left.Cause, left.Count = RestoredRaw, 0 // got.Rows includes rows whose records raw has
+		}
+		is.skip(left)
 		got.Rows = 0
 	}
 	if erase && got.Rows > 0 {

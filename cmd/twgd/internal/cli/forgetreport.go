@@ -287,8 +287,7 @@ func noValuesText(all []forget.Unsearched, sole bool) string {
 		parts = append(parts, fmt.Sprintf("sink %s has %s%s in %s", sink, plural.Count(rows, "row"), older, place))
 	}
 	return strings.Join(parts, ", and ") + ", which --where and --file cannot search, because no sink has the field unchanged in these rows; " +
-		"check the spelling of the field, and otherwise select them by key or remove them manually. --where also works on any column that a sink stores unchanged, " +
-		"except after a restore of raw during which a sink was unreachable"
+		"check the spelling of the field, and otherwise select them by key or remove them manually. --where also works on any column that a sink stores unchanged"
 }
 
 // unsearchedText describes any cause except forget.NoValues.
@@ -316,6 +315,9 @@ func unsearchedText(u forget.Unsearched, sole bool) string {
 	case forget.ForeignRows:
 		return fmt.Sprintf("sink %s has rows at matching offsets that another program has used too, in %s; "+
 			"set __kafka_topic of the added rows to a name of your own, and repeat the request. If this person is in the added rows, %s", u.Sink, place, foreignAdvice)
+	case forget.RestoredRaw:
+		return fmt.Sprintf("sink %s cannot be searched by value in %s, because the sinks may have different records at one offset after a restore of raw; "+
+			"repeat the request with --key, or remove the rows manually", u.Sink, place)
 	case forget.MissingFiles:
 		return fmt.Sprintf("sink %s has no file for %s in %s; if the files were moved or compacted, remove the rows there", u.Sink, plural.Count(u.Count, "offset"), place)
 	case forget.Archived:

@@ -248,7 +248,65 @@ func TestForgetByValueReportsTheRowsOfASinkThatWasUnreachableAtARestore_Slow(t *
 	stop()
 	reconnect()
 	l.ok("run", "--once")
-	l.wants(exit.Audit, []string{"cannot search", "a sink was unreachable"}, "forget", "--where", "id=12", "-c", l.file)
+	out := l.wants(exit.Audit, []string{"sink lake cannot be searched by value", "restore of raw", "--key"}, "forget", "--where", "id=12", "-c", l.file)
+	if strings.Contains(out, "no sink has the field") {
+		t.Errorf("the report blames the field:\n%s", out)
+	}
+	stop = l.start(l.file)
+	l.ok("forget", "--key", "2", "--yes")
+	stop()
+	l.has("0 1 10 11 20 21", appendSinks...)
+}
+
+func TestNewSinkGetsEachRecordOfRawOnceAfterAClash_Slow(t *testing.T) {
+	l := newRestoreLab(t, false)
+	l.loseThreeForGood()
+	l.add("d", 20, 22)
+	stop, reconnect := l.startWithoutSinks("d")
+	stop()
+	reconnect()
+	l.ok("run", "--once")
+	config, err := os.ReadFile(l.file)
+	l.must(err)
+	config = fmt.Appendf(config, "      - {name: added, delta: {to: \"file://%s/added\", roll: {age: 1s}}}\n", l.dir)
+	l.must(os.WriteFile(l.file, config, 0o644))
+	l.ok("run", "--once")
+	l.has("0 1 2 20 21", "added")
+}
+
+func TestForgetByValueSparesAnotherRecordAtALostOffset_Slow(t *testing.T) {
+	l := newRestoreLab(t, false)
+	all := append(appendSinks, "latest", "raw")
+	l.load("a", 0, 3)
+	for _, dir := range all {
+		l.replace(dir+".backup", dir)
+	}
+	l.load("b", 10, 13)
+	l.replace("lake.later", "lake")
+	for _, dir := range all {
+		l.replace(dir, dir+".backup")
+	}
+	l.must(os.Remove(filepath.Join(l.dir, "in", "b.ndjson")))
+	l.load("c", 20, 23)
+	// At the same offsets, lake now gets the ids 10 to 12 and the other sinks keep 20 to 22. Raw knows neither.
+	l.replace("lake", "lake.later")
+	l.replace("raw", "raw.backup")
+	l.must(os.Remove(filepath.Join(l.dir, "in", "c.ndjson")))
+	l.load("d", 30, 31)
+
+	report := []string{"sink lake cannot be searched by value", "at offsets [5, 6)"}
+	l.wants(exit.Audit, report, "forget", "--where", "id=12", "-c", l.file)
+	stop := l.start(l.file)
+	l.wants(exit.Audit, report, "forget", "--where", "id=12", "--yes", "-c", l.file)
+	stop()
+	l.has("0 1 2 10 11 12 30", "lake")
+	l.has("0 1 2 20 21 22 30", "days", "lines", "delta")
+
+	stop = l.start(l.file)
+	l.ok("forget", "--key", "2", "--yes")
+	stop()
+	l.has("0 1 10 11 30", "lake")
+	l.has("0 1 20 21 30", "days", "lines", "delta")
 }
 
 func TestForgetSearchesTheRowsOfASinkThatIsCheckedLater_Slow(t *testing.T) {
