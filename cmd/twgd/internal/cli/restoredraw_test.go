@@ -119,6 +119,16 @@ func (l *restoreLab) startWithoutSinks(file string) (stop, reconnect func()) {
 	}
 }
 
+// causeClash is loseThreeForGood, after which raw gives the lost offsets to the ids 20 and 21 while the sinks are unreachable.
+func (l *restoreLab) causeClash() {
+	l.loseThreeForGood()
+	l.add("d", 20, 22)
+	stop, reconnect := l.startWithoutSinks("d")
+	stop()
+	reconnect()
+	l.ok("run", "--once")
+}
+
 // has expects the ids in some sinks, sorted as text.
 func (l *restoreLab) has(want string, names ...string) {
 	l.Helper()
@@ -242,17 +252,12 @@ func TestErasingALostRecordByValueKeepsTheEarlierRecordOfItsKeyOutOfReplicas_Slo
 
 func TestForgetByValueReportsTheRowsOfASinkThatWasUnreachableAtARestore_Slow(t *testing.T) {
 	l := newRestoreLab(t, false)
-	l.loseThreeForGood()
-	l.add("d", 20, 22)
-	stop, reconnect := l.startWithoutSinks("d")
-	stop()
-	reconnect()
-	l.ok("run", "--once")
+	l.causeClash()
 	out := l.wants(exit.Audit, []string{"sink lake cannot be searched by value", "restore of raw", "--key"}, "forget", "--where", "id=12", "-c", l.file)
 	if strings.Contains(out, "no sink has the field") {
 		t.Errorf("the report blames the field:\n%s", out)
 	}
-	stop = l.start(l.file)
+	stop := l.start(l.file)
 	l.ok("forget", "--key", "2", "--yes")
 	stop()
 	l.has("0 1 10 11 20 21", appendSinks...)
@@ -260,12 +265,7 @@ func TestForgetByValueReportsTheRowsOfASinkThatWasUnreachableAtARestore_Slow(t *
 
 func TestNewSinkGetsEachRecordOfRawOnceAfterAClash_Slow(t *testing.T) {
 	l := newRestoreLab(t, false)
-	l.loseThreeForGood()
-	l.add("d", 20, 22)
-	stop, reconnect := l.startWithoutSinks("d")
-	stop()
-	reconnect()
-	l.ok("run", "--once")
+	l.causeClash()
 	config, err := os.ReadFile(l.file)
 	l.must(err)
 	config = fmt.Appendf(config, "      - {name: added, delta: {to: \"file://%s/added\", roll: {age: 1s}}}\n", l.dir)
