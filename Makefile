@@ -373,6 +373,12 @@ ci-full: bin/check
 	$(if $(ARGS)$(TWGD_E2E_PROGRAM),$(error ci-full checks the whole tree; unset ARGS and TWGD_E2E_PROGRAM, or run a single target))
 	@bin/check -logs .cache/timings -records "$(CACHE)/passed" -budget $(BUDGET) -settings "$(SETTINGS)" $(SUBMAKE) $(CI_FULL)
 
+##   save-passes    copy the passes that ci-full has recorded to test/passes.tsv, so that another machine can continue
+##   load-passes    let ci-full count the passes in test/passes.tsv
+.PHONY: save-passes load-passes
+save-passes load-passes: bin/check
+	@bin/check $(@:-passes=) "$(CACHE)/passed"
+
 bin/check: go
 	$(if $(findstring i,$(firstword -$(MAKEFLAGS))),$(error make -i would count failures as passes))
 	@$(GO) build -o $@ ./test/tools/check

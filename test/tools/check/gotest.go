@@ -68,7 +68,8 @@ func (t *testRun) flag(name string) string {
 
 // part returns the part for a test, or for its package if test is empty.
 func (t *testRun) part(pkg, test string) part {
-	return part{name: fmt.Sprintln(t.Target, t.flag("-run"), pkg, test), inputs: t.inputs[pkg]}
+	selection := hash(t.flag("-run"))[:8] // the pattern can name hundreds of tests
+	return part{name: strings.TrimSpace(fmt.Sprintln(t.Target, selection, pkg, test)), inputs: t.inputs[pkg]}
 }
 
 // resume runs the packages and long tests that have not passed yet.

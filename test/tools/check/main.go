@@ -2,6 +2,7 @@
 //
 //	check [-records DIR [-only TARGETS]] [-budget TIME] [-settings TEXT] -logs DIR MAKE STAGE...
 //	check gotest GO ARG...
+//	check save|load DIR
 //
 // A stage is a list of make targets, which run in order. In "a b + c", c runs beside a and b. In "a b / c",
 // it does so at the lowest priority, and must not be sensitive to timing.
@@ -10,6 +11,8 @@
 // missing. The Makefile calls the second form in place of "go test", which does the same for each package
 // and for each test named Test..._Long, under a hash of only the files that the package depends on; see
 // inputs.txt. With -only, the other targets always run.
+//
+// The third form copies the passes in DIR to or from a file in the source tree, so that another machine can continue.
 package main
 
 import (
@@ -26,9 +29,14 @@ import (
 
 func main() {
 	var err error
-	if len(os.Args) > 2 && os.Args[1] == "gotest" {
+	switch {
+	case len(os.Args) > 2 && os.Args[1] == "gotest":
 		err = goTest(os.Args[2], os.Args[3:], os.Stdout)
-	} else {
+	case len(os.Args) == 3 && os.Args[1] == "save":
+		err = records{Dir: os.Args[2]}.save(savedFile, os.Stdout)
+	case len(os.Args) == 3 && os.Args[1] == "load":
+		err = records{Dir: os.Args[2]}.load(savedFile, os.Stdout)
+	default:
 		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 		err = check(ctx, os.Args[1:], os.Stdout)
 		stop()

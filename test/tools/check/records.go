@@ -31,6 +31,8 @@ type records struct {
 
 // pass is the record of a part that has passed.
 type pass struct {
+	Name    string // of the part
+	Key     string // a hash of the part and the settings
 	Seconds float64
 	Commit  string
 }
@@ -71,9 +73,9 @@ func describeCommit(root string) string {
 
 func (r records) enabled() bool { return r.Dir != "" }
 
-func (r records) passFile(p part) string {
-	return filepath.Join(r.Dir, "passed-"+hash(p.name, p.inputs, r.Settings))
-}
+func (r records) key(p part) string { return hash(p.name, p.inputs, r.Settings) }
+
+func (r records) passFile(key string) string { return filepath.Join(r.Dir, "passed-"+key) }
 
 // failFile ignores the inputs, so that a failure still goes first after its fix.
 func (r records) failFile(p part) string { return filepath.Join(r.Dir, "failed-"+hash(p.name)) }
@@ -82,7 +84,7 @@ func (r records) failFile(p part) string { return filepath.Join(r.Dir, "failed-"
 func (r records) lastFile(p part) string { return filepath.Join(r.Dir, "last-"+hash(p.name)) }
 
 // passed returns the pass of a part with these inputs, if there is one.
-func (r records) passed(p part) (pass, bool) { return r.read(r.passFile(p)) }
+func (r records) passed(p part) (pass, bool) { return r.read(r.passFile(r.key(p))) }
 
 // lastPassed returns the latest pass of a part, which may be stale.
 func (r records) lastPassed(p part) (pass, bool) { return r.read(r.lastFile(p)) }
@@ -115,16 +117,21 @@ func (r records) pass(p part, seconds float64) error {
 	if now.Whole != r.Tree.Whole {
 		return errEdited
 	}
-	data, err := json.Marshal(pass{Seconds: seconds, Commit: r.Commit})
+	recorded := pass{Name: p.name, Key: r.key(p), Seconds: seconds, Commit: r.Commit}
+	return errors.Join(os.RemoveAll(r.failFile(p)), recorded.write(r.passFile(recorded.Key)), recorded.write(r.lastFile(p)))
+}
+
+func (p pass) write(file string) error {
+	data, err := json.Marshal(p)
 	if err != nil {
 		return err
 	}
-	return errors.Join(os.RemoveAll(r.failFile(p)), os.WriteFile(r.passFile(p), data, 0o644), os.WriteFile(r.lastFile(p), data, 0o644))
+	return os.WriteFile(file, data, 0o644)
 }
 
 func (r records) fail(p part) error {
 	if !r.enabled() {
 		return nil
 	}
-	return errors.Join(os.RemoveAll(r.passFile(p)), os.WriteFile(r.failFile(p), []byte(p.name), 0o644))
+	return errors.Join(os.RemoveAll(r.passFile(r.key(p))), os.WriteFile(r.failFile(p), []byte(p.name), 0o644))
 }

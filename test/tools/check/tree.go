@@ -52,6 +52,9 @@ func readTree(root string) (tree, error) {
 	documents := ""
 	documentReaders := map[string]bool{}
 	for _, name := range names {
+		if name == savedFile { // saving passes must not make them stale
+			continue
+		}
 		content, err := os.ReadFile(filepath.Join(root, name))
 		if errors.Is(err, fs.ErrNotExist) { // deleted, but still in the index
 			continue
