@@ -178,7 +178,7 @@ const (
 	CorruptQuarantine Cause = "corrupt_quarantine"
 	// ForeignRows means that matching rows may be those of another program, which has given them the offsets of records.
 	ForeignRows Cause = "foreign_rows"
-	// RestoredRaw means that the sinks may have different records at one offset, so a match in one says nothing about the others.
+	// RestoredRaw means that one offset may stand for different records, so a match in one sink says nothing about the others.
 	RestoredRaw Cause = "restored_raw"
 )
 

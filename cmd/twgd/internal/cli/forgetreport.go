@@ -316,8 +316,8 @@ func unsearchedText(u forget.Unsearched, sole bool) string {
 		return fmt.Sprintf("sink %s has rows at matching offsets that another program has used too, in %s; "+
 			"set __kafka_topic of the added rows to a name of your own, and repeat the request. If this person is in the added rows, %s", u.Sink, place, foreignAdvice)
 	case forget.RestoredRaw:
-		return fmt.Sprintf("sink %s cannot be searched by value in %s, because the sinks may have different records at one offset after a restore of raw; "+
-			"repeat the request with --key, or remove the rows manually", u.Sink, place)
+		return fmt.Sprintf("sink %s cannot be searched by value in %s, because one offset may stand for different records after a restore of raw; "+
+			"select the rows with --key instead of --where, or remove them manually", u.Sink, place)
 	case forget.MissingFiles:
 		return fmt.Sprintf("sink %s has no file for %s in %s; if the files were moved or compacted, remove the rows there", u.Sink, plural.Count(u.Count, "offset"), place)
 	case forget.Archived:

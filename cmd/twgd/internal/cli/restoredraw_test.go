@@ -253,7 +253,7 @@ func TestErasingALostRecordByValueKeepsTheEarlierRecordOfItsKeyOutOfReplicas_Slo
 func TestForgetByValueReportsTheRowsOfASinkThatWasUnreachableAtARestore_Slow(t *testing.T) {
 	l := newRestoreLab(t, false)
 	l.causeClash()
-	out := l.wants(exit.Audit, []string{"sink lake cannot be searched by value", "restore of raw", "--key"}, "forget", "--where", "id=12", "-c", l.file)
+	out := l.wants(exit.Audit, []string{"sink lake cannot be searched by value", "restore of raw", "--key instead of --where"}, "forget", "--where", "id=12", "-c", l.file)
 	if strings.Contains(out, "no sink has the field") {
 		t.Errorf("the report blames the field:\n%s", out)
 	}
