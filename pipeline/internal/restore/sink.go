@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/change/refill"
+	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/process/retry"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/lane"
@@ -62,6 +64,9 @@ func (s *Sink) noted(ctx context.Context, p record.Partition) (end int64, err er
 // tail is ability.Tail, with a file that begins before from.
 func (s *Sink) tail(ctx context.Context, p record.Partition, from int64) ([]record.Span, error) {
 	if s.Ranges != nil {
+		if err := s.checkVolume(ctx); err != nil {
+			return nil, err
+		}
 		state, err := s.Ranges.State(ctx, p)
 		if err != nil {
 			return nil, err
@@ -69,6 +74,19 @@ func (s *Sink) tail(ctx context.Context, p record.Partition, from int64) ([]reco
 		from = min(from, state.Covered.ContiguousFrom(0))
 	}
 	return ability.Tail(ctx, s.Sink, p, from)
+}
+
+// checkVolume fails if a file sink cannot use its local directory. A volume that is not mounted would otherwise pass for
+// a sink without files. Other reasons for which the sink does not open leave its listing valid.
+func (s *Sink) checkVolume(ctx context.Context) error {
+	if !strings.HasPrefix(s.Sink.Traits().Target, "file:") || s.Lane.Reached() {
+		return nil
+	}
+	err := s.Sink.Open(ctx)
+	if _, ofStore := errors.AsType[*objstore.Error](err); ofStore {
+		return err
+	}
+	return nil
 }
 
 var errUnavailable = errors.New("the sink is paused or unavailable")

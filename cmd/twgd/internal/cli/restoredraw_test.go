@@ -95,6 +95,16 @@ func (l *restoreLab) loseThreeForGood() {
 	l.must(os.Remove(filepath.Join(l.dir, "in", "c.ndjson")))
 }
 
+// startUntilRawHas starts a node, and waits until raw has the records of a file.
+func (l *restoreLab) startUntilRawHas(file string) (stop func()) {
+	stop = l.start(l.file)
+	l.until("raw has the new records", func() bool {
+		_, out, _ := l.twgd("raw", "cat", "-c", l.file)
+		return strings.Contains(out, file+".ndjson")
+	})
+	return stop
+}
+
 // startWithoutSinks makes all sinks unreachable, starts a node, and waits until raw has a file.
 func (l *restoreLab) startWithoutSinks(file string) (stop, reconnect func()) {
 	all := append(appendSinks, "latest")
@@ -104,12 +114,7 @@ func (l *restoreLab) startWithoutSinks(file string) (stop, reconnect func()) {
 		l.must(os.Rename(dir, dir+".away"))
 		l.must(os.Symlink(dir, dir)) // a loop, so that every request fails
 	}
-	stop = l.start(l.file)
-	l.until("raw has the new records", func() bool {
-		_, out, _ := l.twgd("raw", "cat", "-c", l.file)
-		return strings.Contains(out, file+".ndjson")
-	})
-	return stop, func() {
+	return l.startUntilRawHas(file), func() {
 		for _, name := range all {
 			dir := filepath.Join(l.dir, name)
 			l.must(os.Remove(dir))
@@ -219,6 +224,34 @@ func TestRowsThatRawHasLostSurviveARebuildAndCanBeErased_Slow(t *testing.T) {
 			l.has("20 21", "latest")
 		})
 	}
+}
+
+func TestSinkWhoseVolumeIsMissingAtARestoreIsCheckedWhenItReturns_Slow(t *testing.T) {
+	l := newRestoreLab(t, false)
+	l.loseThreeForGood()
+	l.add("d", 20, 22)
+	all := append(appendSinks, "latest")
+	for _, name := range all {
+		dir := filepath.Join(l.dir, name)
+		l.must(os.Rename(dir, dir+".away"))
+		l.must(os.Symlink(filepath.Join(l.dir, "unmounted", name), dir)) // listings are empty, and writes fail
+	}
+	stop := l.startUntilRawHas("d")
+	for _, name := range all {
+		dir := filepath.Join(l.dir, name)
+		l.must(os.Remove(dir))
+		l.must(os.Rename(dir+".away", dir))
+	}
+	stop()
+	l.ok("run", "--once")
+	l.has("0 1 2 10 11 12 20 21", appendSinks...)
+	l.ok("audit", "--values", "--accept-gaps")
+
+	stop = l.start(l.file)
+	l.ok("forget", "--key", "2", "--yes")
+	l.wants(exit.Audit, []string{"days 1, delta 1, lake 1"}, "forget", "--where", "id=20", "--yes", "-c", l.file)
+	stop()
+	l.has("0 1 10 11 21", appendSinks...)
 }
 
 func TestForgetByValueErasesRowsThatRawHasLost_Slow(t *testing.T) {
