@@ -140,9 +140,16 @@ quick: fmt-check
 	$(UNIT) $(TIER) -count=1 $$packages
 
 ##   long           run the model and property tests at full length, and the simulation
+# The simulation takes hours, so it runs in parts that ci-full records separately. The seeds are divided by their last digit.
 .PHONY: long
-long: simulation
-	$(GOTEST) -timeout 30m $(LONG)
+long: go
+	@failed=0; \
+	simulate() { $(GOTEST) -timeout 0 -v "$$@" $(SIMULATION) -seeds $(SEEDS) $(ARGS) || failed=1; }; \
+	for digit in {0..9}; do simulate -run "^TestSeeds_Slow\$$/$$digit\$$"; done; \
+	simulate -run '^TestPlantedBugsAreCaught$$'; \
+	simulate -skip '^(TestSeeds_Slow|TestPlantedBugsAreCaught)$$'; \
+	$(GOTEST) -timeout 30m $(LONG) || failed=1; \
+	exit $$failed
 
 ##   simulation     simulate clusters for SEEDS (200) seeds and one node for days, and search for the known faults and planted bugs
 .PHONY: simulation
