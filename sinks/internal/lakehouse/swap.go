@@ -113,7 +113,9 @@ func (r *replacement) swap(ctx context.Context) error {
 		}
 		return r.checkCaughtUp(now, loaded.Coverage)
 	}
-	if r.shared.Keeper != nil { // its deleted keys are replaced first, which a refusal would not undo
+	// The deleted keys are replaced first, which a refusal does not undo, so a replica is also checked before that. If a
+	// node commits between the two checks, the next call replaces the keys again.
+	if r.shared.Keeper != nil {
 		now, err := r.table.Survey(ctx)
 		if err != nil || now == nil {
 			return cmp.Or(err, ErrStale)
@@ -121,7 +123,6 @@ func (r *replacement) swap(ctx context.Context) error {
 		if err := admit(now); err != nil {
 			return err
 		}
-		admit = func(now *Survey) error { return r.admit(ctx, now) }
 	}
 	if err := r.place.Bucket.Replace(ctx, r.place.Dir+swappingKey, nil); err != nil {
 		return err

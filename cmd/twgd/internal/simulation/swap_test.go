@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,7 +14,9 @@ func commitBeforeSwap(o *operator) {
 	o.publish(s)
 	m := o.anyMachine()
 	apply := o.launch(m, nil, o.applyLine()+" --yes")
-	for _, t := range o.current().Tables() {
+	tables := o.current().Tables() // an apply finishes one stream before the next
+	slices.SortStableFunc(tables, func(a, b table) int { return slices.Index(streams, a.Stream) - slices.Index(streams, b.Stream) })
+	for _, t := range tables {
 		if t.Format == parquet {
 			continue
 		}
@@ -37,6 +40,11 @@ func commitBeforeSwap(o *operator) {
 
 func TestRowsThatNodesCommitJustBeforeASwapStayReadable_Slow(t *testing.T) {
 	t.Parallel()
-	expectNoViolation(t, scenario{Seed: *seedFlag, Nodes: 1, Shifts: 1, Shift: 10 * time.Second, Gap: 10 * time.Second, Traffic: time.Second,
-		Hurried: true, Actions: []string{"commit before a swap"}})
+	for name, replica := range map[string]format{"no replica": "", "Delta replica": delta, "Iceberg replica": iceberg} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			expectNoViolation(t, scenario{Seed: *seedFlag, Nodes: 1, Replica: replica, Shifts: 1, Shift: 10 * time.Second, Gap: 10 * time.Second,
+				Traffic: time.Second, Hurried: true, Actions: []string{"commit before a swap"}})
+		})
+	}
 }
