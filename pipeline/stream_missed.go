@@ -46,7 +46,7 @@ func (s *Stream) recordsMissed(o *openStream, c *SinkConfig) func(context.Contex
 	}
 }
 
-// recordDropped stores what a table has lost permanently, because it has none of its noted coverage any more.
+// recordDropped stores what a table has lost permanently, because it no longer has the beginning of its noted coverage.
 func (s *Stream) recordDropped(ctx context.Context, o *openStream, c *SinkConfig, p record.Partition, noted record.SpanSet) error {
 	r := apply.Reader{Config: s.cfg.forApply(), Bucket: o.bucket, Raw: o.raw, RejectLog: o.rejects.Index()}
 	offsets, err := r.RecordDropped(ctx, c.Name, o.sinks[slices.Index(s.cfg.SinkNames(), c.Name)], p, noted)

@@ -282,26 +282,26 @@ func (l *Lane) Ask(ctx context.Context, p record.Partition) error {
 	l.mu.Lock()
 	c := l.coverageOf(p)
 	q, admitted := c.ask(connections, time.Now()), c.known && c.set.Len() == 0
-	isFirst, noted := !c.known, c.set.Clone()
 	var first int64 // of raw, from before the answer
 	if g := l.mu.progress[p]; g != nil {
 		first = g.raw.From
 	}
 	l.mu.Unlock()
 	set, err := l.readCoverage(ctx, p, admitted)
-	if err == nil && isFirst {
-		noted, err = l.notedEarlier(ctx, p)
+	var earlier record.SpanSet
+	if err == nil {
+		earlier, err = l.earlierCoverage(ctx, p, q)
 	}
-	switch { // before the next commit, with which an ordered sink covers a hole
-	case err != nil:
-	case l.opt.Dropped != nil && set.Len() == 0 && noted.Len() > 0:
-		err = ofRanges(l.opt.Dropped(ctx, p, noted))
-	case l.opt.Missed != nil:
+	// Losses are stored before the next commit, with which an ordered sink covers a hole.
+	if err == nil {
+		err = l.reportDropped(ctx, p, earlier, set)
+	}
+	if err == nil && l.opt.Missed != nil {
 		err = ofRanges(l.opt.Missed(ctx, p, set, first))
 	}
 	l.mu.Lock()
 	if err == nil {
-		if isFirst && noted.Difference(set).Len() > 0 { // it has lost rows while no lane was watching
+		if q.isFirst && earlier.Difference(set).Len() > 0 { // it has lost rows while no lane was watching
 			l.suspect(c.table)
 		}
 		l.takeAnswer(c, q, &set)
@@ -314,16 +314,4 @@ func (l *Lane) Ask(ctx context.Context, p record.Partition) error {
 		l.publishCoverage(p)
 	}
 	return l.ofTable(err)
-}
-
-// notedEarlier returns the coverage that a table had before this lane asked. Its first answer replaces that note.
-func (l *Lane) notedEarlier(ctx context.Context, p record.Partition) (record.SpanSet, error) {
-	if l.opt.Noted == nil || l.opt.Ranges != nil || ability.Of(l.opt.Sink).Repairer == nil {
-		return record.SpanSet{}, nil
-	}
-	noted, err := l.opt.Noted(ctx, p)
-	if errors.Is(err, avrofile.ErrDamaged) { // the answer repairs the note
-		return record.SpanSet{}, nil
-	}
-	return noted, ofRanges(err)
 }

@@ -192,7 +192,7 @@ func (l *Lane) finishLoad(ctx context.Context, ld *load) (sinks.Receipt, error) 
 		err = ofRanges(l.opt.Ranges.Written(ctx, ld.partition, onlySpan(ld)))
 	}
 	if errors.Is(err, sinks.ErrUnfinished) {
-		l.answered(asked, sinks.Receipt{Holds: receipt.Holds})
+		l.answered(asked, sinks.Receipt{Holds: l.vetted(ctx, asked, receipt.Holds)})
 		return receipt, err
 	}
 	if err != nil {
@@ -204,7 +204,7 @@ func (l *Lane) finishLoad(ctx context.Context, ld *load) (sinks.Receipt, error) 
 	receipt.Rejected += int64(len(ld.rejects))
 	l.addTotals(ld, receipt)
 	l.countMisfits(ld, receipt, noteReplay(ctx, receipt))
-	l.answered(asked, receipt)
+	l.answered(asked, sinks.Receipt{Spans: receipt.Spans, Holds: l.vetted(ctx, asked, receipt.Holds)})
 	return receipt, nil
 }
 

@@ -31,6 +31,9 @@ type coverage struct {
 // question is one request for the coverage of a partition. A commit is one too, if its receipt has
 // the coverage.
 type question struct {
+	isFirst bool           // the sink had not answered when it began
+	before  record.SpanSet // the lane's set at that time
+
 	since record.SpanSet // what was written while it was in progress, and may be missing in the answer
 	// overtaken means that a concurrent question was answered first. Nothing tells which of the answers is newer.
 	overtaken   bool
@@ -40,7 +43,7 @@ type question struct {
 
 // ask notes a question before it is asked.
 func (c *coverage) ask(connections int64, now time.Time) *question {
-	q := &question{connections: connections, begun: now}
+	q := &question{isFirst: !c.known, before: c.set.Clone(), connections: connections, begun: now}
 	c.open = append(c.open, q)
 	return q
 }

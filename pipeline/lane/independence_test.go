@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/objstore/storetest"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/codec/json"
@@ -24,6 +25,7 @@ import (
 // lake is raw, a schema source and a sink with an independent table for each topic. Each topic has one partition.
 type lake struct {
 	sinks.Sink
+	ability.Repairer
 	*testing.T
 	lane    *Lane
 	ordered bool
@@ -49,7 +51,9 @@ func runLake(t *testing.T, opt Options, topics []string, f func(*lake)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &lake{T: t, ordered: opt.Ordered, ends: map[string]int64{}, rawReads: map[string]int{}, rows: map[string][]int64{}, commits: map[string]int{}}
 		opt.Sink, opt.Raw, opt.Deadline = s, s, lakeDeadline
-		opt.Noted = func(context.Context, record.Partition) (record.SpanSet, error) { return record.SpanSet{}, nil }
+		if opt.Noted == nil {
+			opt.Noted = func(context.Context, record.Partition) (record.SpanSet, error) { return record.SpanSet{}, nil }
+		}
 		if opt.Roll.Age == 0 {
 			opt.Roll.Age = lakeRollAge
 		}

@@ -53,7 +53,7 @@ type Options struct {
 	Admit func(context.Context, record.Partition) error
 	// Missed, if set, gets the coverage that a table has reported, so that it can log the offsets before raw that the table lacks.
 	Missed func(ctx context.Context, p record.Partition, covered record.SpanSet, firstInRaw int64) error
-	// Dropped, if set, is called instead of Missed for a table that has none of the coverage that was known before.
+	// Dropped, if set, gets the offsets that a table was known to cover, and that precede all of its present coverage.
 	Dropped func(ctx context.Context, p record.Partition, known record.SpanSet) error
 	// SnapshotBegins, if set, is called before a replica gets the first record of a snapshot that follows earlier offsets.
 	SnapshotBegins func(ctx context.Context, p record.Partition, offset int64) error

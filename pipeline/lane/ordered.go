@@ -35,7 +35,8 @@ func (l *Lane) overtakes(e *entry, now time.Time) bool {
 }
 
 // extendToZero makes a slice at raw's first offset start at 0, because the coverage of an ordered sink has
-// no holes and raw will never have the earlier offsets.
+// no holes and raw will never have the earlier offsets. It does not claim offsets that the sink is known to have, so
+// that a table which was dropped since then refuses the commit, and its loss is noticed.
 func (l *Lane) extendToZero(j *job) {
 	if !l.opt.Ordered {
 		return
@@ -45,10 +46,10 @@ func (l *Lane) extendToZero(j *job) {
 	first := j.entry.progress != nil && from <= j.entry.progress.raw.From
 	next := l.coverageOf(p).set.ContiguousFrom(0)
 	l.mu.Unlock()
-	if !first {
+	if !first || next >= from {
 		return
 	}
-	if 0 < next && next < from {
+	if next > 0 {
 		l.opt.Log.Warn("the sink continues after offsets that are no longer in "+l.origin(), "sink", l.opt.Name, "partition", p.String(),
 			"offsets", record.Span{From: next, To: from}.String())
 	}

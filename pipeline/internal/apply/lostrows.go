@@ -49,7 +49,7 @@ type oldLoss struct {
 	found   []change.Finding
 }
 
-// RecordDropped is called by a lane whose open table has no coverage of a partition, although some was noted. It records
+// RecordDropped is called by a lane whose open table has lost the beginning of its noted coverage of a partition. It records
 // the loss of the rows older than raw, and returns their offsets.
 func (s *Reader) RecordDropped(ctx context.Context, sink string, table sinks.Sink, p record.Partition, noted record.SpanSet) (record.SpanSet, error) {
 	head, err := s.Raw.Head(ctx, p)

@@ -152,14 +152,18 @@ func warnsInAnAudit(l *damageLab) {
 }
 
 // nodeAddsARow is loadMore without the inspection that ends a single load.
-func nodeAddsARow(l *damageLab) {
+func nodeAddsARow(l *damageLab) { l.startAndAddARow()() }
+
+// startAndAddARow starts a node, and waits until it has committed a new row to the table that is hit.
+func (l *damageLab) startAndAddARow() (stop func()) {
 	l.send(hit)
-	defer l.start(l.file)()
+	stop = l.start(l.file)
 	l.until("the node listens", func() bool { return l.node.Address() != "" })
 	l.until("the table has the row", func() bool {
 		_, metrics := l.get("/metrics")
 		return regexp.MustCompile(`(?m)^twg_sink_records_total\{.*\} 1$`).MatchString(metrics)
 	})
+	return stop
 }
 
 func plans(l *damageLab) { l.run(exit.Audit, "plan --check", "TRUNCATE") }

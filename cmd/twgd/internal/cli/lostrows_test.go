@@ -138,6 +138,26 @@ func TestAuditFailsForLostRowsThatWereNeverCounted_Slow(t *testing.T) {
 	})
 }
 
+func TestAuditFailsForUncountedRowsOfATableThatACommitHasCreatedAgain_Slow(t *testing.T) {
+	forEachLake(t, nil, func(l *damageLab) {
+		l.expireRaw()
+		l.must(os.RemoveAll(l.dir + "/raw/s/_audit/counts"))
+		commitsOften(l)
+		l.configure()
+		stop := l.startAndAddARow()
+		dropTable(l)
+		files := len(l.files(hit, ".parquet"))
+		l.send(hit)
+		l.until("the table has a new file", func() bool { return len(l.files(hit, ".parquet")) > files })
+		stop()
+		loadsOnce(l)
+
+		l.run(exit.Audit, "audit --values --strict", "records are lost")
+		l.run(exit.Done, "raw accept-gaps --stream s --topic "+hit)
+		l.run(exit.Done, "audit --values --strict", "accepted with `twgd raw accept-gaps`: sink db: records are lost")
+	})
+}
+
 func TestDroppedReplicaWithoutOldRowsIsSoundAfterItsRepair_Slow(t *testing.T) {
 	startsLate := func(l *damageLab) { // raw begins after offset 0, and has deleted nothing
 		l.raw = ", retain: 30d"
