@@ -5,13 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/change/refill"
-	"github.com/stream-arrow/twgd/internal/objstore"
 	"github.com/stream-arrow/twgd/internal/process/retry"
 	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/lane"
@@ -34,6 +33,8 @@ type Sink struct {
 	taken   sync.Map // record.Partition → int64: raw's end at Begin, until Observe has compared it
 	adopted sync.Map // record.Partition → bool: raw knows all its files
 	listed  sync.Map // record.Partition → []record.Span: its latest files
+
+	lookedForFiles atomic.Bool // checkVolume has listed one partition
 }
 
 // Add adds a sink.
@@ -64,29 +65,16 @@ func (s *Sink) noted(ctx context.Context, p record.Partition) (end int64, err er
 // tail is ability.Tail, with a file that begins before from.
 func (s *Sink) tail(ctx context.Context, p record.Partition, from int64) ([]record.Span, error) {
 	if s.Ranges != nil {
-		if err := s.checkVolume(ctx); err != nil {
-			return nil, err
-		}
 		state, err := s.Ranges.State(ctx, p)
 		if err != nil {
+			return nil, err
+		}
+		if err := s.checkVolume(ctx, p, state); err != nil {
 			return nil, err
 		}
 		from = min(from, state.Covered.ContiguousFrom(0))
 	}
 	return ability.Tail(ctx, s.Sink, p, from)
-}
-
-// checkVolume fails if a file sink cannot use its local directory. A volume that is not mounted would otherwise pass for
-// a sink without files. Other reasons for which the sink does not open leave its listing valid.
-func (s *Sink) checkVolume(ctx context.Context) error {
-	if !strings.HasPrefix(s.Sink.Traits().Target, "file:") || s.Lane.Reached() {
-		return nil
-	}
-	err := s.Sink.Open(ctx)
-	if _, ofStore := errors.AsType[*objstore.Error](err); ofStore {
-		return err
-	}
-	return nil
 }
 
 var errUnavailable = errors.New("the sink is paused or unavailable")

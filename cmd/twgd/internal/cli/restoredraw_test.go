@@ -12,6 +12,7 @@ import (
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
 	"github.com/stream-arrow/twgd/pipeline"
+	"github.com/stream-arrow/twgd/pipeline/forget"
 	"github.com/stream-arrow/twgd/sinks"
 )
 
@@ -254,6 +255,28 @@ func TestSinkWhoseVolumeIsMissingAtARestoreIsCheckedWhenItReturns_Slow(t *testin
 	l.has("0 1 10 11 21", appendSinks...)
 }
 
+func TestEmptyDirectoryOfASinkThatHasWrittenFilesCausesOneWarning_Slow(t *testing.T) {
+	l := newRestoreLab(t, false)
+	const warning = "a local sink has no file for its earlier records"
+	l.add("a", 0, 3)
+	l.startUntilRawHas("a")()
+	l.ok("run", "--once")
+	l.add("b", 10, 13)
+	l.startUntilRawHas("b")()
+	if strings.Contains(l.lines.String(), warning) {
+		t.Fatal("a sink that is new, or has its files, has caused the warning")
+	}
+
+	dir := filepath.Join(l.dir, "lake")
+	l.must(os.Rename(dir, dir+".away"))
+	l.must(os.Mkdir(dir, 0o755))
+	l.add("c", 20, 22)
+	l.startUntilRawHas("c")()
+	if log := l.lines.String(); strings.Count(log, warning) != 1 || !strings.Contains(log, "sink=lake location=file://"+dir) {
+		t.Errorf("the log is\n%s", log)
+	}
+}
+
 func TestForgetByValueErasesRowsThatRawHasLost_Slow(t *testing.T) {
 	l := newRestoreLab(t, false)
 	l.loseThreeForGood()
@@ -289,6 +312,10 @@ func TestForgetByValueReportsTheRowsOfASinkThatWasUnreachableAtARestore_Slow(t *
 	out := l.wants(exit.Audit, []string{"sink lake cannot be searched by value", "restore of raw", "--key instead of --where"}, "forget", "--where", "id=12", "-c", l.file)
 	if strings.Contains(out, "no sink has the field") {
 		t.Errorf("the report blames the field:\n%s", out)
+	}
+	totals := decode[forget.Totals](l.lab, exit.Audit, "forget", "--where", "id=12", "-c", l.file)
+	if !slices.ContainsFunc(totals.Unsearched, func(u forget.Unsearched) bool { return u.Sink == "lake" && u.Cause == "restored_raw" }) {
+		t.Errorf("the unsearched places are %+v", totals.Unsearched)
 	}
 	stop := l.start(l.file)
 	l.ok("forget", "--key", "2", "--yes")
