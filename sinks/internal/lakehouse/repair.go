@@ -151,7 +151,7 @@ func (r *repair) damage() []string {
 		all = append(all, "in the table of deleted keys, "+text)
 	}
 	if len(r.swapping) > 0 {
-		all = append(all, "a replacement was interrupted, so the deleted keys may not match the rows")
+		all = append(all, "a replacement has not finished, so the deleted keys may not match the rows")
 	}
 	if r.foreignDelete != "" {
 		all = append(all, "another program has deleted rows in "+r.foreignDelete)
