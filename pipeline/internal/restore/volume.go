@@ -36,8 +36,8 @@ func (s *Sink) checkVolume(ctx context.Context, p record.Partition, state sinks.
 		return err
 	}
 	if first.Empty() {
-		s.guard.opt.Log.Warn("a local sink has no file for its earlier records. If its volume is not mounted, stop the node, mount the volume, "+
-			"and run `twgd audit --values` before any `twgd forget`", "sink", s.Name, "location", target, "event", true)
+		s.guard.opt.Log.Warn("a local sink has no file for its earlier records. If its volume is not mounted, stop the node, move any new files "+
+			"to a safe place, mount the volume, and run `twgd audit --values` before any `twgd forget`", "sink", s.Name, "location", target, "event", true)
 	}
 	return nil
 }
