@@ -252,6 +252,7 @@ func (j *judge) expiredRows() {
 		}
 		j.inexactErasures(i)
 		j.uncountedRows(i)
+		j.droppedTables(i)
 		for _, f := range j.facts.Partitions {
 			e := f.Sinks[i].expired
 			if e.err != nil {
@@ -277,6 +278,30 @@ func (j *judge) missingOldRows(p record.Partition, s *SinkFacts, e expiredFacts)
 			"or %s if old rows are deleted on purpose", s.Name, rows, e.span, p, s.adviceOnOldRows())
 	}
 	j.report.Findings[len(j.report.Findings)-1].Count = e.missing
+}
+
+// droppedTables reports the partitions for which table sink i has no coverage, although it has written offsets before raw.
+// No count shows such a loss in a replica. It is no finding, because an edit may have given the sink another table.
+// The next node or apply decides that, and records any loss.
+func (j *judge) droppedTables(i int) {
+	s := j.facts.Sinks[i]
+	if s.Files || !s.readable() || !j.rebuilds(s.Name) {
+		return
+	}
+	var ranges []string
+	for _, f := range j.facts.Partitions {
+		h := &f.Sinks[i]
+		if f.Chain == nil || h.Coverage.Len() > 0 || h.expired.missing > 0 {
+			continue
+		}
+		if old := h.Noted.Within(record.Span{From: h.Deleted.To, To: f.Chain.Genesis}); old.Len() > 0 {
+			ranges = append(ranges, fmt.Sprintf("%v of %v", old, f.Partition))
+		}
+	}
+	if len(ranges) > 0 {
+		j.unchecked(Finding{Kind: "sink", Sink: s.Name}, "sink %s has written offsets %s, which raw no longer has, but its table is now missing or empty; "+
+			"if it was dropped, restore it from a backup, or start a node, which records the loss and loads the remaining records", s.Name, change.FirstNames(ranges))
+	}
 }
 
 // uncountedRows names the results of partlyDeleted. It is only a note, because a table with retain almost always has such a range.

@@ -196,11 +196,12 @@ func (j *judge) whole() {
 	j.restores()
 	j.unverifiable()
 	j.soleNotes()
-	for _, s := range j.facts.Sinks {
+	for i, s := range j.facts.Sinks {
 		if s.Away != "" {
 			j.unchecked(Finding{Kind: "sink", Sink: s.Name}, "sink %s is unreachable; its figures come from the coverage recorded in raw: %s", s.Name, s.Away)
 		}
-		if s.Fresh != "" {
+		hasWritten := func(f PartitionFacts) bool { return f.Sinks[i].Noted.Len() > 0 }
+		if s.Fresh != "" && !slices.ContainsFunc(j.facts.Partitions, hasWritten) {
 			j.note("sink %s has not written anything yet; the node will create its destination: %s", s.Name, s.Fresh)
 		}
 		if s.Noted != "" {

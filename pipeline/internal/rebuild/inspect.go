@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync/atomic"
 
 	"github.com/stream-arrow/twgd/internal/ability"
 	"github.com/stream-arrow/twgd/internal/change"
@@ -63,7 +62,7 @@ func (j *Job) inspect(ctx context.Context, earlier *progress, open func(context.
 		found.Condition, err = can.Repairer.Inspect(ctx, j.Goal)
 	}
 	found.Written = sum(written)
-	found.Older = older || found.Carried > 0
+	found.Older = sum(older) > 0 || found.Carried > 0
 	if found.Carried > 0 && !j.Converts && !j.OldRowsFollow && !j.OnlyRepairs {
 		found.Obstacles = change.Problems{{Kind: change.Expired, Count: found.Carried, Text: plural.Phrase(found.Carried, "row has", "rows have") + " values that are no longer in raw"}}
 	}
@@ -83,10 +82,14 @@ func (j *Job) inspect(ctx context.Context, earlier *progress, open func(context.
 	} else if err == nil {
 		err = j.inspectRows(ctx, written, &found)
 	}
-	if n := sum(found.Missing); n > 0 && j.Ranges != nil {
+	hasOlder := func(p record.Partition) bool { return older[p].Len() > 0 }
+	switch n := sum(found.Missing); {
+	case n > 0 && j.Ranges != nil:
 		found.Damage = append(found.Damage, fmt.Sprintf("the files of %s are missing", plural.Count(n, "offset")))
-	} else if n > 0 {
+	case n > 0:
 		found.Damage = append(found.Damage, fmt.Sprintf("the table was dropped or rolled back, and lacks %s", plural.Count(n, "offset")))
+	case slices.ContainsFunc(found.Vacant, hasOlder):
+		found.Damage = append(found.Damage, "the table was dropped, and raw no longer has the records of its rows")
 	}
 	return found, err
 }
@@ -127,29 +130,25 @@ func sum(offsets Offsets) (n int64) {
 	return n
 }
 
-// written returns the offsets in raw that the stream remembers having written to the sink, and whether it has
-// written others too.
-func (j *Job) written(ctx context.Context) (Offsets, bool, error) {
-	var older atomic.Bool
-	sets, err := eachPartition(ctx, guard.Requests, j.Partitions, func(ctx context.Context, p record.Partition) (record.SpanSet, error) {
+// written returns the offsets that the stream remembers having written to the sink: those in raw, and the unexpired others.
+func (j *Job) written(ctx context.Context) (inRaw, older Offsets, _ error) {
+	type parts struct{ inRaw, older record.SpanSet }
+	all, err := eachPartition(ctx, guard.Requests, j.Partitions, func(ctx context.Context, p record.Partition) (parts, error) {
 		noted, err := j.noted(ctx, p)
 		if err != nil {
-			return noted, err
+			return parts{}, err
 		}
-		inRaw, err := j.Reproducible(ctx, p)
-		if j.Goal.Unexpired(p, noted.Difference(inRaw)).Len() > 0 {
-			older.Store(true)
-		}
-		return noted.Intersection(inRaw), err
+		reproducible, err := j.Reproducible(ctx, p)
+		return parts{noted.Intersection(reproducible), j.Goal.Unexpired(p, noted.Difference(reproducible))}, err
 	})
 	if err != nil {
-		return nil, false, err
+		return nil, nil, err
 	}
-	all := Offsets{}
+	inRaw, older = Offsets{}, Offsets{}
 	for i, p := range j.Partitions {
-		all[p] = sets[i]
+		inRaw[p], older[p] = all[i].inRaw, all[i].older
 	}
-	return all, older.Load(), nil
+	return inRaw, older, nil
 }
 
 // Written returns the offsets that the sink is known to have written, given its inspection.

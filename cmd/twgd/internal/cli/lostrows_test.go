@@ -4,13 +4,17 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/stream-arrow/twgd/cmd/twgd/internal/exit"
+	"github.com/stream-arrow/twgd/internal/objstore"
+	"github.com/stream-arrow/twgd/internal/record"
 	"github.com/stream-arrow/twgd/pipeline/audit"
+	"github.com/stream-arrow/twgd/sinks/raw"
 )
 
 const maskedEmail = "select * replace (md5(email) as email) from orders"
@@ -156,6 +160,66 @@ func TestAuditFailsForUncountedRowsOfATableThatACommitHasCreatedAgain_Slow(t *te
 		l.run(exit.Done, "raw accept-gaps --stream s --topic "+hit)
 		l.run(exit.Done, "audit --values --strict", "accepted with `twgd raw accept-gaps`: sink db: records are lost")
 	})
+}
+
+// outliveRaw leaves raw with only one record of the topic that is hit, which the sink does not have yet.
+func outliveRaw(l *damageLab) {
+	l.Helper()
+	end := func() int64 {
+		return decode[[]chainInfo](l.lab, exit.Done, "raw", "ls", "--topic", hit, "-c", l.file)[0].Next
+	}
+	written := end()
+	l.raw = ", fold: 1s, retain: 1ms" // so that the record begins a segment
+	l.configure()
+	l.run(exit.Done, "sink pause s/db")
+	l.send(hit)
+	stop := l.start(l.file)
+	l.until("raw has the record", func() bool { return end() > written })
+	stop()
+	l.run(exit.Done, "sink resume s/db")
+	l.raw = ", retain: 30d"
+	l.configure()
+
+	bucket, err := objstore.Open(l.Context(), "file://"+l.dir+"/raw", objstore.Options{})
+	l.must(err)
+	defer bucket.Close()
+	store, err := raw.Open(l.Context(), raw.Options{Bucket: bucket, Stream: "s", Codec: "null"})
+	l.must(err)
+	defer store.Close()
+	partitions, err := store.Chains(l.Context())
+	l.must(err)
+	p := partitions[slices.IndexFunc(partitions, func(p record.Partition) bool { return p.Topic == hit })]
+	_, err = store.Begin(l.Context(), p, nil)
+	l.must(err)
+	_, err = store.Drop(l.Context(), p, written)
+	l.must(err)
+}
+
+func TestNoReportCallsADroppedReplicaSoundIfAllItsRowsAreOlderThanRaw_Slow(t *testing.T) {
+	t.Parallel()
+	for name, refill := range map[string]func(*damageLab){
+		"a node":   loadsOnce,
+		"an apply": func(l *damageLab) { l.run(exit.Audit, "apply --yes", "--kind old_rows_missing") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			forEachLake(t, replica, func(l *damageLab) {
+				outliveRaw(l)
+				l.run(exit.Done, "audit --values --strict")
+				dropTable(l)
+
+				out := l.run(exit.Incomplete, "audit --values --strict", "its table is now missing or empty", "start a node")
+				if strings.Contains(out, "has not written anything yet") {
+					l.Errorf("the audit says\n%s", out)
+				}
+				l.run(exit.Audit, "plan --check", "the table was dropped")
+				refill(l)
+				l.run(exit.Audit, "audit --values --strict", "--kind old_rows_missing")
+				l.run(exit.Done, "raw accept-gaps --kind old_rows_missing")
+				l.run(exit.Done, "audit --values --strict")
+				l.hasNoFinding()
+			})
+		})
+	}
 }
 
 func TestDroppedReplicaWithoutOldRowsIsSoundAfterItsRepair_Slow(t *testing.T) {
