@@ -11,6 +11,9 @@ import (
 func commitBeforeSwap(o *operator) {
 	s := o.current()
 	s.Masked = true
+	if s.Replica != "" {
+		s.Skip = 3 // so that the replica has deleted keys
+	}
 	o.publish(s)
 	m := o.anyMachine()
 	apply := o.launch(m, nil, o.applyLine()+" --yes")
