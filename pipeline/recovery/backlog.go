@@ -100,15 +100,17 @@ func (a *Agent) show(ctx context.Context, f found) {
 	a.publish()
 }
 
-// filled removes one window from the backlog. The age stays until the next search.
+// filled removes one window from the backlog. The age stays until the next search. The backlog may lack the window,
+// because the result of a search is shown only if it is whole.
 func (a *Agent) filled(w window) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.backlog.Records > 0 {
-		a.backlog.Bytes -= int64(float64(a.backlog.Bytes) * float64(w.s.Len()) / float64(a.backlog.Records))
+	records := min(w.s.Len(), a.backlog.Records)
+	if records > 0 {
+		a.backlog.Bytes -= int64(float64(a.backlog.Bytes) * float64(records) / float64(a.backlog.Records))
 	}
-	a.backlog.Windows--
-	a.backlog.Records -= w.s.Len()
+	a.backlog.Windows = max(a.backlog.Windows-1, 0)
+	a.backlog.Records -= records
 	a.publish()
 }
 

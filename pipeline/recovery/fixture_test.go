@@ -183,6 +183,9 @@ func (p *process) share(s *site, opt options, ao *recovery.Options, store *raw.S
 	p.survey = recovery.NewScanner(recovery.ScannerOptions{Raw: store, Assigned: p.stream.Assigned, Found: func(p0 record.Partition, _ record.Span) { p.lane.Adopt(p0) }})
 	p.claims = s.leases.client(opt.node)
 	ao.Node, ao.Leases, ao.Chains, ao.Whole, ao.Weigh = opt.node, p.claims.Client, p.survey.Extents, p.survey.Whole, store.Weigh
+	if opt.agent.Whole != nil {
+		ao.Whole = opt.agent.Whole
+	}
 	ao.Orphans = store
 	ao.Noted = func(ctx context.Context, p record.Partition) (record.SpanSet, error) {
 		return store.NotedCoverage(ctx, p, "t")

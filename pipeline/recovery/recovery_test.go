@@ -99,7 +99,8 @@ func TestShareLeavesTimeToOthers(t *testing.T) {
 				}
 				return nil
 			})
-			p := s.start(options{node: "a", reader: true, lane: loadPerWindow, agent: recovery.Options{Share: func() float64 { return share }}})
+			p := s.start(options{node: "a", reader: true, surveyed: true, lane: loadPerWindow,
+				agent: recovery.Options{Share: func() float64 { return share }}})
 			for p.agent.Backlog().Windows == 0 {
 				time.Sleep(100 * time.Millisecond)
 			}
@@ -116,6 +117,21 @@ func TestShareLeavesTimeToOthers(t *testing.T) {
 	if quarter < 2*all || quarter > 6*all {
 		t.Errorf("it takes %v with all of the time, and %v with a quarter", all, quarter)
 	}
+}
+
+// An agent fills the windows that it knows even before it has found all partitions, and thus before it has a backlog.
+func TestBacklogIsNotNegativeBeforeTheFirstWholeSearch(t *testing.T) {
+	onSite(t, false, func(s *site) {
+		s.writeWhileAway(200, orders)
+		time.Sleep(time.Minute)
+		p := s.start(options{node: "a", reader: true, agent: recovery.Options{Whole: func() bool { return false }}})
+		time.Sleep(time.Minute)
+		s.complete(orders, 200)
+		if b := p.agent.Backlog(); b.Windows != 0 || b.Records != 0 || b.Bytes != 0 {
+			t.Errorf("the backlog is %+v", b)
+		}
+		s.end(p)
+	})
 }
 
 // A sink that is added later gets the whole history.
