@@ -386,6 +386,7 @@ type FileState struct {
 	Covered  SpanSet // offsets whose files were stored, or that have no rows; expired ones too
 	Missing  []Span  // files that are reserved and still to be written, ascending
 	Shared   []Span  // those of them that any node may write
+	Begun    []Span  // those of them that were reserved with Reserve, whose first writer may still be storing them
 }
 
 // Batch holds the rows for one span of one partition. It may have none, for example if all records of the

@@ -7,6 +7,8 @@
 package ability
 
 import (
+	"context"
+
 	"github.com/stream-arrow/twgd/internal/change/removal"
 	"github.com/stream-arrow/twgd/internal/table/complete"
 	"github.com/stream-arrow/twgd/sinks"
@@ -174,6 +176,14 @@ type Writer struct {
 	Replacement sinks.Replacement
 	RejectNoter sinks.RejectNoter
 	Spiller     Spiller
+	EmptyStorer EmptyStorer
+}
+
+// EmptyStorer is implemented by the sinks.Writer of a file.
+type EmptyStorer interface {
+	// StoreEmpty follows a Commit without rows. It creates the file anyway, so that an upload of the same file by
+	// another process fails. A file that already exists stays.
+	StoreEmpty(context.Context) error
 }
 
 // Spiller is implemented by a sinks.Writer that can move its rows to the disk and stay open.
@@ -189,6 +199,7 @@ func OfWriter(w sinks.Writer) (can Writer) {
 	can.Replacement, _ = w.(sinks.Replacement)
 	can.RejectNoter, _ = w.(sinks.RejectNoter)
 	can.Spiller, _ = w.(Spiller)
+	can.EmptyStorer, _ = w.(EmptyStorer)
 	return can
 }
 

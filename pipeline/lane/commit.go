@@ -186,7 +186,7 @@ func (l *Lane) finishLoad(ctx context.Context, ld *load) (sinks.Receipt, error) 
 	receipt, err := ld.sink.Commit(l.withInherited(ld.spans.Context(ctx), ld), report)
 	committed(receipt.Rows > 0 || err != nil && sinks.KindOf(err) == sinks.Retry) // its outcome may be unknown
 	if err == nil && l.opt.Ranges != nil && receipt.Rows == 0 {
-		err = l.opt.Table.MarkEmpty(ctx, ld.partition, onlySpan(ld))
+		err = l.finishEmptyFile(ctx, ld)
 	}
 	if err == nil && l.opt.Ranges != nil {
 		err = ofRanges(l.opt.Ranges.Written(ctx, ld.partition, onlySpan(ld)))
@@ -206,6 +206,26 @@ func (l *Lane) finishLoad(ctx context.Context, ld *load) (sinks.Receipt, error) 
 	l.countMisfits(ld, receipt, noteReplay(ctx, receipt))
 	l.answered(asked, sinks.Receipt{Spans: receipt.Spans, Holds: l.vetted(ctx, asked, receipt.Holds)})
 	return receipt, nil
+}
+
+// finishEmptyFile records that the file of a committed load has no rows.
+//
+// An earlier writer may have had rows for the same file, which were erased or filtered out since. If that writer is only
+// suspended, its upload would bring them back, so the file is then stored without rows.
+func (l *Lane) finishEmptyFile(ctx context.Context, ld *load) error {
+	span := onlySpan(ld)
+	if storer := ability.OfWriter(ld.sink).EmptyStorer; storer != nil && !ld.first {
+		state, err := l.opt.Ranges.State(ctx, ld.partition)
+		if err != nil {
+			return ofRanges(err)
+		}
+		if slices.Contains(state.Begun, span) {
+			if err := storer.StoreEmpty(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	return l.opt.Table.MarkEmpty(ctx, ld.partition, span)
 }
 
 // reportSnapshots calls Options.SnapshotBegins for those of a load.

@@ -32,6 +32,7 @@ type load struct {
 	partition record.Partition
 	next      int64       // the offset that must follow
 	file      record.Span // the reserved file that it becomes; empty while none is reserved
+	first     bool        // the file was reserved for this load, so no other load has begun to store it
 
 	shapes    map[topic]*column.Shape        // of the decoded values; nil if the sink takes values as bytes
 	revisions map[string]int                 // of the first slice of each topic

@@ -46,7 +46,7 @@ func (o *commitOutcome) apply(l *Lane, now time.Time) {
 	l.noteCommit(u.table, time.Time{})
 	o.freeSlot()
 	if o.reserves && o.err == nil {
-		ld.file = onlySpan(ld)
+		ld.file, ld.first = onlySpan(ld), true
 		l.requeue(ld)
 		return
 	}

@@ -79,7 +79,7 @@ func (r *Ranges) State(ctx context.Context, p record.Partition) (out sinks.FileS
 		}
 		s = r.takeMarks(ctx, p, s, found)
 	}
-	out = sinks.FileState{Reserved: s.reserved, Covered: s.covered()}
+	out = sinks.FileState{Reserved: s.reserved, Covered: s.covered(), Begun: s.begun()}
 	out.Missing, out.Shared = s.missing()
 	return out, nil
 }

@@ -153,6 +153,17 @@ func (s state) missing() (all, shared []record.Span) {
 	return all, shared
 }
 
+// begun lists the missing files that a lane has reserved for itself, whether or not it has handed them over since.
+// A gap that ends with the cell at offset 0 looks like such a file, and is listed too.
+func (s state) begun() (spans []record.Span) {
+	for _, f := range s.open {
+		if f.cell == 0 || f.cell == f.To {
+			spans = append(spans, f.Span)
+		}
+	}
+	return spans
+}
+
 // String returns the state as it is stored; see docs/internals/formats/files.md.
 func (s state) String() string {
 	b := s.reserved.AppendText(nil)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -79,6 +80,15 @@ func TestState(t *testing.T) {
 			t.Fatalf("step %d: %s is read as %s, %v", i, next, again, err)
 		}
 		s = next
+	}
+}
+
+func TestReservedFilesAreBegunAndCellsAreNot(t *testing.T) {
+	s, _ := state{}.reserve(sp(70, 75), 50)
+	for _, s := range []state{s, s.handOver(230, 50)} {
+		if got := s.begun(); !slices.Equal(got, []record.Span{sp(70, 75)}) {
+			t.Errorf("%s has the begun files %v", s, got)
+		}
 	}
 }
 

@@ -21,9 +21,10 @@ import (
 type load struct {
 	sink      *Sink
 	partition record.Partition
-	span      record.Span // empty before the first Add
-	layout    Layout      // nil in a typed load before the first rows
-	writer    Encoder     // nil while layout is
+	span      record.Span   // empty before the first Add
+	shape     *column.Shape // of the last batch that had one, even without rows
+	layout    Layout        // nil in a typed load before the first rows
+	writer    Encoder       // nil while layout is
 	spool     *Spool
 	rejects   parquetfile.Rejects
 	fed       bool           // a batch had rows, so the columns are final
@@ -109,6 +110,9 @@ func (l *load) admit(b *sinks.Batch) error {
 	}
 	if err := l.fit(b); err != nil {
 		return err
+	}
+	if b.Values != nil {
+		l.shape = b.Values.Shape()
 	}
 	l.span.To, l.fed = b.Span.To, l.fed || len(b.Records) > 0
 	return nil

@@ -54,8 +54,8 @@ var builtInSinks = map[string]struct {
 	yaml string
 	want abilities
 }{
-	"parquet": {`to: "file://DIR/out"`, abilities{options: anyOptions + "VolatileChecker Rehearsable TypeTaker", sink: fileSink + "ColumnNamer AccessChecker Digester Typer Cataloger", writer: "Spiller"}},
-	"files":   {`to: "file://DIR/out", format: avro`, abilities{options: anyOptions + "VolatileChecker Rehearsable", sink: fileSink, writer: "Spiller"}},
+	"parquet": {`to: "file://DIR/out"`, abilities{options: anyOptions + "VolatileChecker Rehearsable TypeTaker", sink: fileSink + "ColumnNamer AccessChecker Digester Typer Cataloger", writer: "Spiller EmptyStorer"}},
+	"files":   {`to: "file://DIR/out", format: avro`, abilities{options: anyOptions + "VolatileChecker Rehearsable", sink: fileSink, writer: "Spiller EmptyStorer"}},
 	"postgres": {`dsn: "postgres://user:password@HOST/db", table: "TABLE"`, abilities{options: tableOptions + "Relaxable Overridable",
 		sink: postgresSink + "Truncatable Snapshotter KeyChecker KeyFinder", perTopic: postgresSink + "PerTopic TableNamer"}},
 	"iceberg": {`catalog: {uri: "http://HOST"}, table: "sales.TABLE"`, lakeAbilities.with(" Warner Historian").withOptions(" TableConfigurer")},

@@ -76,6 +76,7 @@ var actions = []action{
 	{name: "await the repair of a late rewrite", run: awaitRepairOfLateRewrite, alone: true, clustered: true},
 	{name: "miss an apply while opening", run: missApplyWhileOpening, alone: true, clustered: true},
 	{name: "commit before a swap", run: commitBeforeSwap, alone: true},
+	{name: "erase an upload", run: eraseUpload, alone: true, clustered: true},
 	{name: "fail every way", run: failEveryWay, alone: true, clustered: true},
 }
 

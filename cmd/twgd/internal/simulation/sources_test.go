@@ -30,6 +30,7 @@ type sources struct {
 	active   map[string]*[3]person // by stream: those who are sending
 	posting  int                   // records whose requests are in progress
 	failures int                   // of HTTP requests so far
+	quiet    bool                  // the producers send nothing, so that an action knows which records a file has
 }
 
 // person sends a few records, changes their address halfway, and then never returns.
@@ -56,6 +57,9 @@ func newSources(network *rpctest.Network, topics []string) *sources {
 // produce sends records to both streams, and repeats a few of them. stop waits for the last responses.
 func (o *operator) produce() (stop func()) {
 	stopSending := o.repeat(func() time.Duration { return o.between(0, o.Traffic) }, func() {
+		if o.sources.quiet {
+			return
+		}
 		e := o.newEntry(pick(o, streams))
 		times := 1
 		if o.oneIn(10) {
