@@ -121,7 +121,7 @@ func (c *Config) newSink(bucket objstore.Bucket, d sinks.Deps) (*filesink.Sink, 
 	f := &format{Format: files, bucket: bucket}
 	f.sink = filesink.New(filesink.Options{Kind: "files", Target: string(c.To), Bucket: bucket, Stream: d.Stream, Suffix: files.Suffix(),
 		Typed: c.Typed(), Indexed: d.Indexed, Volatile: c.volatile, Retain: time.Duration(c.Retain), ReadOnly: d.ReadOnly, Log: d.Log,
-		By: by, SpoolDir: d.SpoolDir, SpillMemory: min(max(d.Queue/16, 512<<10), 16<<20)}, f)
+		Schemaless: c.Format == "ndjson", By: by, SpoolDir: d.SpoolDir, SpillMemory: min(max(d.Queue/16, 512<<10), 16<<20)}, f)
 	f.sink.Name, f.sink.Resumes = d.Name, d.Resumes
 	f.sink.UsePolicy(c.metadata())
 	return f.sink, nil

@@ -148,6 +148,29 @@ func TestConformance_Slow(t *testing.T) {
 	}
 }
 
+func TestOnlyFormatsWithASchemaStoreEmptyFiles(t *testing.T) {
+	for format, want := range map[string]int{"arrow": 2, "avro": 2, "ndjson": 1} {
+		s, p := newStore(t).open(t, Config{Format: format}), record.Partition{Cluster: "c", Topic: "orders"}
+		for offset, records := range [][]record.Record{{{Value: []byte("v")}}, nil} {
+			w, err := s.Begin()
+			must(t, err)
+			defer w.Discard()
+			span := record.Span{From: int64(offset), To: int64(offset) + 1}
+			must(t, w.Add(&sinks.Batch{Partition: p, Span: span, Records: records, IDs: record.NewHasher(p).IDs(nil, records)}))
+			receipt, err := w.Commit(t.Context(), nil)
+			must(t, err)
+			if receipt.Rows == 0 {
+				must(t, ability.OfWriter(w).EmptyStorer.StoreEmpty(t.Context()))
+			}
+		}
+		files, _, err := s.Files(t.Context(), p)
+		must(t, err)
+		if rows := rowsOf(t, s, p); len(files) != want || len(rows) != 1 {
+			t.Errorf("%s: %d files have %d rows; want %d files with 1 row", format, len(files), len(rows), want)
+		}
+	}
+}
+
 func TestSpillingFreesMemoryAndKeepsTheRows(t *testing.T) {
 	for _, format := range formats {
 		s, p := newStore(t).open(t, Config{Format: format}), record.Partition{Cluster: "c", Topic: "orders"}

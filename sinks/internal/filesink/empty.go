@@ -36,12 +36,12 @@ func (l *periodLoad) StoreEmpty(ctx context.Context) error {
 	return nil
 }
 
-// createEmpty stores a file without rows, unless the key is taken or the columns of a typed file are unknown.
+// createEmpty stores a file without rows, unless the key is taken or the file could not tell its columns.
 func (l *load) createEmpty(ctx context.Context, key string) error {
+	if l.sink.options.Schemaless || l.layout == nil && l.shape == nil {
+		return nil
+	}
 	if l.layout == nil {
-		if l.shape == nil {
-			return nil
-		}
 		if err := l.start(l.shape); err != nil {
 			return err
 		}

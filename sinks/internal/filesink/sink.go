@@ -46,6 +46,8 @@ type Options struct {
 	Indexed bool
 	// Volatile rows may differ each time a range is written. An existing file then stays, whatever rows it has.
 	Volatile bool
+	// Schemaless files have no columns unless they have rows, so some readers refuse an empty one.
+	Schemaless bool
 	// Retain is how long files are kept; 0 means for ever.
 	Retain time.Duration
 	// ReadOnly keeps Open from creating markers.
