@@ -77,6 +77,7 @@ var actions = []action{
 	{name: "miss an apply while opening", run: missApplyWhileOpening, alone: true, clustered: true},
 	{name: "commit before a swap", run: commitBeforeSwap, alone: true},
 	{name: "erase an upload", run: eraseUpload, alone: true, clustered: true},
+	{name: "drop an uncounted table", run: dropUncountedTable, alone: true},
 	{name: "fail every way", run: failEveryWay, alone: true, clustered: true},
 }
 
@@ -208,7 +209,7 @@ func pauseSink(o *operator) {
 }
 
 func damage(o *operator) {
-	if o.damageTable() {
+	if o.damageTable(o.anyTable()) {
 		o.audit()
 		o.sleep(o.between(0, 2*learningTime)) // so that the nodes must report it amid other faults
 		defer o.disturbing()()
@@ -228,13 +229,15 @@ func (o *operator) acceptLosses() {
 			code := o.twgd(o.anyMachine(), "sink rebuild --partial --allow-loss "+t.sinkName())
 			return code == 0 || code == exit.Audit // it has left the other rows that are older than raw
 		})
+		o.acceptGaps(t)
+		o.noteAccepted(t)
 		o.accepting[t]--
 	}
 }
 
 // interruptRepair kills an apply soon after it has begun to rewrite a damaged table. The other tables must keep their rows.
 func interruptRepair(o *operator) {
-	if !o.damageTable() {
+	if !o.damageTable(o.anyTable()) {
 		return
 	}
 	o.audit()
@@ -251,8 +254,7 @@ func interruptRepair(o *operator) {
 }
 
 // damageTable deletes a Delta or Iceberg table, or a Parquet file. It returns false if the table has no files.
-func (o *operator) damageTable() bool {
-	t := o.anyTable()
+func (o *operator) damageTable(t table) bool {
 	keys := o.reader.parquetFiles(t)
 	if len(keys) == 0 {
 		return false

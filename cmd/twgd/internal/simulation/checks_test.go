@@ -56,6 +56,7 @@ func (w *world) inspect(due deadline) *violation {
 		for _, r := range rows {
 			w.seen[sighting{t, r.id}] = true
 			delete(w.destroyed, sighting{t, r.id})
+			delete(w.accepted, sighting{t, r.id})
 		}
 	}
 	return cmp.Or(w.inspectRaw(), w.searchErased())
@@ -117,7 +118,7 @@ func (o *operator) audit() int {
 	v := o.inspect(func(w *world, t table, e *entry) bool {
 		// The manual says that audits cannot count the old rows of replicas, or those that a filtered table lost before they expired.
 		unchecked := !w.irreparable[t] || t.Replica || slices.ContainsFunc(w.revisions, func(s settings) bool { return s.Skip > 0 })
-		if unchecked && w.beyondRepair(t, e) {
+		if unchecked && w.beyondRepair(t, e) || w.accepted[sighting{t, e.ID}] {
 			return false
 		}
 		return !e.acknowledged.IsZero() && began.Sub(e.acknowledged) > longestDeadline

@@ -241,11 +241,12 @@ func (o *operator) deleteDataFile() (t table, found bool) {
 	return t, false
 }
 
-// expectFindingUntilRepair is for a table whose damage a command has reported. The log must have it while rows are missing.
+// expectFindingUntilRepair is for a table whose damage a command has reported. The log must have it while rows are missing,
+// apart from those of an earlier loss that the operator has accepted.
 func (w *world) expectFindingUntilRepair(t table) {
 	w.verify(running)
 	rows, err := w.reader.rows(t)
-	lacksRows := w.compare(t, rows, func(e *entry) bool { return w.destroyed[sighting{t, e.ID}] }) != nil
+	lacksRows := w.compare(t, rows, func(e *entry) bool { return w.destroyed[sighting{t, e.ID}] && !w.accepted[sighting{t, e.ID}] }) != nil
 	if (err != nil || lacksRows) && !w.hasFinding(t) {
 		w.fail(hiddenDamage, "%v still lacks rows, but the log has no finding about it", t)
 	}

@@ -94,6 +94,8 @@ type model struct {
 	damaged map[table]bool
 	// destroyed has the rows that such an accident has removed, until a reader finds them again.
 	destroyed map[sighting]bool
+	// accepted has the destroyed rows whose loss an operator has accepted, so that no finding remains about them.
+	accepted map[sighting]bool
 	// irreparable has the tables that were damaged under a retention, until the operator has accepted the loss.
 	irreparable map[table]bool
 	// accepting counts the operators that are accepting such a loss.
@@ -106,7 +108,8 @@ type model struct {
 
 func newModel(topics int, replica format) model {
 	return model{revisions: []settings{{Factor: 1, Type: "bigint", Topics: topics, Replica: replica}},
-		damaged: map[table]bool{}, destroyed: map[sighting]bool{}, irreparable: map[table]bool{}, accepting: map[table]int{}}
+		damaged: map[table]bool{}, destroyed: map[sighting]bool{}, accepted: map[sighting]bool{},
+		irreparable: map[table]bool{}, accepting: map[table]int{}}
 }
 
 func (m *model) latest() int       { return len(m.revisions) - 1 }
@@ -121,6 +124,16 @@ func (m *model) mayHaveExpired(e *entry, now time.Time) bool {
 func (m *model) noteDestroyed(t table, rows []row) {
 	for _, r := range rows {
 		m.destroyed[sighting{t, r.id}] = true
+		delete(m.accepted, sighting{t, r.id})
+	}
+}
+
+// noteAccepted records that an operator has accepted the loss of a table's rows that no repair can restore.
+func (m *model) noteAccepted(t table) {
+	for _, e := range m.ledger {
+		if m.beyondRepair(t, e) {
+			m.accepted[sighting{t, e.ID}] = true
+		}
 	}
 }
 
