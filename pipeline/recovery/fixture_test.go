@@ -118,7 +118,10 @@ func (s *site) start(opt options) *process {
 	}
 	p := &process{store: store, raw: pipetest.Watch(store), ended: make(chan error, 8)}
 	lo := opt.lane
-	lo.Stream, lo.Name, lo.Sink, lo.Raw, lo.Report = "s", "t", s.table, p.raw, p.trail.report
+	lo.Stream, lo.Name, lo.Raw, lo.Report = "s", "t", p.raw, p.trail.report
+	if lo.Sink == nil {
+		lo.Sink = s.table
+	}
 	if s.table.Files {
 		lo.Ranges = fileranges.New(fileranges.Options{Raw: store, Bucket: s.bucket, Stream: "s", Sink: s.sink, Cell: 50})
 	}
