@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"maps"
 	"testing"
 	"time"
 )
@@ -54,4 +55,33 @@ func TestModelReportsEachKindOfWrongTable(t *testing.T) {
 			t.Errorf("%s: the model reports %q, want %q", name, got, c.want)
 		}
 	}
+}
+
+func TestAcceptanceExcusesOnlyRowsThatWereBeyondRepair(t *testing.T) {
+	damaged, other := table{Stream: orders, Sink: "archive"}, table{Stream: orders, Sink: "lake"}
+	const expired, retained, intact = 0, 1, 2
+	now := time.Now()
+	m := newModel(1, delta)
+	m.revisions[0].Retain = time.Hour
+	m.ledger = []*entry{
+		{event: event{ID: expired}, sent: now.Add(-2 * time.Hour)},
+		{event: event{ID: retained}, sent: now},
+		{event: event{ID: intact}, sent: now.Add(-2 * time.Hour)},
+	}
+	expectAccepted := func(when string, want map[sighting]bool) {
+		t.Helper()
+		if !maps.Equal(m.accepted, want) {
+			t.Errorf("%s, the model excuses %v, want %v", when, m.accepted, want)
+		}
+	}
+
+	m.noteDestroyed(damaged, []row{{id: expired}, {id: retained}})
+	m.noteDestroyed(other, []row{{id: expired}})
+	expectAccepted("before the acceptance", nil)
+	m.noteAccepted(damaged)
+	expectAccepted("after the acceptance", map[sighting]bool{{damaged, expired}: true})
+	m.noteDestroyed(damaged, []row{{id: intact}})
+	expectAccepted("after a second accident", map[sighting]bool{{damaged, expired}: true})
+	m.noteDestroyed(damaged, []row{{id: expired}})
+	expectAccepted("after a restored row was destroyed again", nil)
 }
