@@ -51,25 +51,13 @@ func (w *Worker) endCorrupt(ctx context.Context, r Request) error {
 // restart returns the progress of a partition that has lost it. The search begins again after the stored batches,
 // whose records raw may no longer have. The last step removes their rows.
 func (w *Worker) restart(ctx context.Context, r *job, p record.Partition) (Progress, error) {
-	batches, err := w.opt.Bucket.List(ctx, batchDir(w.opt.Stream, r.ID)+p.Path()+"/", "", 0)
+	end, err := w.requestedEnd(ctx, r, p)
 	if err != nil {
 		return Progress{}, err
 	}
-	is := Progress{Step: Searching, Batches: len(batches), EarlierIn: []string{p.Path()}}
-	is.End, err = w.requestedEnd(ctx, r, p)
-	if err != nil {
-		return is, err
-	}
-	for n := range is.Batches {
-		offsets, _, _, err := w.batch(ctx, r, p, &is, n+1)
-		if err != nil {
-			return is, err
-		}
-		is.Records += offsets.Len()
-		is.Step = Found
-		is.Untraced = true
-	}
-	return is, nil
+	is := Progress{Step: Searching, End: end}
+	err = w.adoptBatches(ctx, r, p, &is)
+	return is, err
 }
 
 // reportUnreadable adds the corrupt files in an error of Options.Quarantine to t, and returns the other errors.

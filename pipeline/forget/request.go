@@ -264,10 +264,16 @@ func listIDs(ctx context.Context, bucket objstore.Bucket, dir string) (ids []str
 	return ids, nil
 }
 
-func put(ctx context.Context, bucket objstore.Bucket, key string, v any) error {
+// encode returns the stored form of an object.
+func encode[T any](v T) ([]byte, error) {
 	body, err := json.MarshalIndent(v, "", " ")
+	return append(body, '\n'), err
+}
+
+func put(ctx context.Context, bucket objstore.Bucket, key string, v any) error {
+	body, err := encode(v)
 	if err == nil {
-		err = bucket.Replace(ctx, key, append(body, '\n'))
+		err = bucket.Replace(ctx, key, body)
 	}
 	if err != nil {
 		return fmt.Errorf("writing %s: %w", key, err)

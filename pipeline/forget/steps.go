@@ -27,10 +27,7 @@ func (w *Worker) step(ctx context.Context, r *job, p record.Partition, is *Progr
 	}
 	switch is.Step {
 	case Searching:
-		if is.hasRowsToSearch() {
-			return true, w.batchOlder(ctx, r, p, is)
-		}
-		return true, w.search(ctx, r, p, is)
+		return w.findBatch(ctx, r, p, is)
 	case Found:
 		return w.eraseRaw(ctx, r, p, is)
 	case Raw:
@@ -136,24 +133,12 @@ func (w *Worker) search(ctx context.Context, r *job, p record.Partition, is *Pro
 		if erased.Len() > 0 {
 			is.Step = Sinks // only eraseReturned has any work
 		}
-		return nil
+		return w.checkOvertaken(ctx, r, p, is)
 	}
 	is.Step = Found
 	is.ByRows = w.searchesRows(r.matcher, is, ledger)
 	is.Untraced = len(records) > 0 && len(w.keysToTrace(r.Select, r.matcher)) > 0
 	return w.storeBatch(ctx, r, p, is, records)
-}
-
-func (w *Worker) storeBatch(ctx context.Context, r *job, p record.Partition, is *Progress, records []found) error {
-	is.Batches++
-	written, err := w.written(ctx, p)
-	if err != nil {
-		return err
-	}
-	if err := put(ctx, w.opt.Bucket, erasedKey(w.opt.Stream, r.ID, p.Path(), is.Batches), w.erasedOf(ctx, p, records)); err != nil {
-		return err
-	}
-	return put(ctx, w.opt.Bucket, batchKey(w.opt.Stream, r.ID, p, is.Batches), batch{version, records, written})
 }
 
 // eraseRaw removes the last batch from raw. It calls raw for an empty batch too, because logs may
