@@ -78,6 +78,7 @@ var actions = []action{
 	{name: "commit before a swap", run: commitBeforeSwap, alone: true},
 	{name: "erase an upload", run: eraseUpload, alone: true, clustered: true},
 	{name: "drop an uncounted table", run: dropUncountedTable, alone: true},
+	{name: "interrupt a waiting apply", run: interruptWaitingApply, alone: true, clustered: true},
 	{name: "fail every way", run: failEveryWay, alone: true, clustered: true},
 }
 

@@ -120,12 +120,23 @@ func (p *process) Listen(address string) (net.Listener, error) {
 	return p.host.Listen(address)
 }
 
+// dialSocket connects to the socket of a machine's node. A kernel completes that connection even if the node is suspended,
+// and the command then waits for an answer, which a signal interrupts. Here the connection itself waits, so a signal
+// must end that wait. The delay lets an interrupted command still reach a node that is running.
+func (p *process) dialSocket(ctx context.Context, machine string) (net.Conn, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stop := context.AfterFunc(p.ctx, func() { time.AfterFunc(time.Second, cancel) })
+	defer stop()
+	return p.Dial(ctx, machine+socketPort)
+}
+
 func (p *process) Dial(ctx context.Context, address string) (net.Conn, error) {
 	if p.killed.Load() {
 		return nil, errKilled
 	}
 	if filepath.IsAbs(address) { // …/MACHINE/DISK/twgd.sock
-		address = filepath.Base(filepath.Dir(filepath.Dir(address))) + socketPort
+		return p.dialSocket(ctx, filepath.Base(filepath.Dir(filepath.Dir(address))))
 	}
 	conn, err := p.host.Dial(ctx, address)
 	if err == nil && p.killed.Load() {
